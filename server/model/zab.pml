@@ -1,5 +1,6 @@
 /*
- * A model of the rules that Quorate adds to Zab: witnesses, rejoining after a loss of data, and early commit.
+ * A model of the rules that Quorate adds to Zab: witnesses, new voters, rejoining after a loss of data, outdated member
+ * lists, and early commit. It uses the terms of server/core/src/election/eligibility.rs.
  * docs/internals/safety.md argues for them and states the bounds. `check` lists the cases.
  *
  * The election is left out: any voter may stand at any time, with any epoch above its own promise. There are no
@@ -7,7 +8,9 @@
  * ever got, however late. That includes all delays, reconnects and crashes.
  *
  * A term is one attempt to lead. A history is a set of bits: for each term, one for NEWLEADER and one for each of its two
- * transactions. The only invariant is in `decide`.
+ * transactions. The invariants are in `decide` and `check_new_voters`.
+ *
+ * Each rule has a mutation, BUG_NAME, with which an invariant must fail.
  */
 
 /* The servers that are voters in both lists of members, or only in the old or the new one. */
@@ -75,7 +78,7 @@ byte epoch[4], phase[4], lists[4], proposed[4], committed[4];
 /* The history with which each leader began, and its rank in the comparison of histories. */
 short base[4];
 byte base_rank[4];
-/* The list in the timeline that each leader writes, and in the one that it found. */
+/* The voters in the timeline that each leader writes, and in the one that it found: those that are in all these lists. */
 byte recorded[4], previous[4];
 /* The position of each transaction among all that were proposed, at 2 * term + its position in the term. */
 byte serial[9];
@@ -125,8 +128,12 @@ inline stand(new_epoch, new_lists) {
     epoch[t] = new_epoch;
     phase[t] = DISCOVERY;
     lists[t] = new_lists;
-    recorded[t] = (lists[t] == JOINT -> OLD : lists[t]);
     previous[t] = recorded[GET(s, TERM)];
+    /* local/terms.rs: an attempt to lead adds no voter to the timeline. */
+    recorded[t] = previous[t] | (lists[t] == JOINT -> OLD : lists[t]);
+#ifdef BUG_FAILED_ATTEMPT_RECORDS_VOTER
+    recorded[t] = lists[t];
+#endif
     base[t] = HISTORY(GET(s, TERM), GET(s, LEN));
     base_rank[t] = RANK(s);
     SET(s, PROMISED, epoch[t]);
@@ -134,7 +141,17 @@ inline stand(new_epoch, new_lists) {
     SET(s, REPLY(t), (GET(s, LOST) -> PROMISE_AFTER_LOSS : PROMISE))
 }
 
+#ifdef BUG_LATE_SERVER_PRECEDES_EPOCH
+#define PRECEDES_EPOCH true
+#else
 #define PRECEDES_EPOCH (GET(s, TERMS_BEFORE) < t)
+#endif
+
+#ifdef BUG_IGNORES_HISTORY
+#define IS_NOT_AHEAD true
+#else
+#define IS_NOT_AHEAD (RANK(s) <= base_rank[t])
+#endif
 
 /* zab/leader/discovery.rs */
 inline promise() {
@@ -142,24 +159,30 @@ inline promise() {
     SET(s, LEADS, 0);
     if
     :: phase[t] == DISCOVERY && GET(s, LOST) && PRECEDES_EPOCH -> SET(s, REPLY(t), PROMISE_AFTER_LOSS)
-    :: phase[t] == DISCOVERY && !GET(s, LOST) && RANK(s) <= base_rank[t] -> SET(s, REPLY(t), PROMISE)
+    :: phase[t] == DISCOVERY && !GET(s, LOST) && IS_NOT_AHEAD -> SET(s, REPLY(t), PROMISE)
     :: else
     fi
 }
 
+#define IS_RECORDED(id, record) ((server[id] & (record)) == (record))
 #ifdef BUG_FORMER_VOTER_COMPLETES_QUORUM
 #define IS_NEW_VOTER(id) true
 #else
-#define IS_NEW_VOTER(id) (previous[t] && !IS_VOTER(id, previous[t]))
+#define IS_NEW_VOTER(id) (!IS_RECORDED(id, previous[t]))
 #endif
 
-/* zab/leader/witnesses.rs: Witnesses::is_conclusive */
+/* election/eligibility.rs: is_conclusive */
 inline end_discovery() {
     count(GET(i, REPLY(t)) == PROMISE || GET(i, REPLY(t)) == PROMISE_AFTER_LOSS && IS_NEW_VOTER(i));
     j = IS_QUORUM;
+#ifndef BUG_WITNESSES_NEED_NOT_OVERLAP
     count(GET(i, REPLY(t)) == PROMISE);
     j = j && OVERLAPS_EVERY_QUORUM;
+#endif
     count(GET(i, REPLY(t)));
+#ifdef BUG_QUORUM_STANDS_FOR_ALL_VOTERS
+    j = j || IS_QUORUM;
+#endif
     if
     :: j || ARE_ALL_VOTERS ->
         phase[t] = SYNCHRONIZATION;
@@ -168,7 +191,24 @@ inline end_discovery() {
     fi
 }
 
-/* zab/leader/witnesses.rs: Leading::admit_non_witnesses. Sets j if the server s may begin the epoch. */
+/* zab/leader/timeline.rs: Leading::update_timeline. It may never happen, as on a server that misses the update. */
+inline record_voters() {
+    count(IS_RECORDED(i, recorded[t]) || GET(i, TERM) == t);
+    recorded[t] = (ARE_ALL_VOTERS -> lists[t] : recorded[t])
+}
+
+/* No timeline has a voter that never had data. Otherwise a failed attempt has taken its right to complete a quorum. */
+inline check_new_voters() {
+    for (i : 0 .. SERVERS - 1) {
+        for (j : 0 .. SERVERS - 1) {
+            assert(!GET(i, LOST) || GET(i, HAS_LOST) || GET(j, LOST) || !IS_RECORDED(i, recorded[GET(j, TERM)]))
+        }
+    }
+    skip
+}
+
+/* election/eligibility.rs: are_witnesses_represented, and the barrier of zab/leader/witnesses.rs.
+ * Sets j if the server s may begin the epoch. */
 inline admit() {
     count(GET(i, REPLY(t)) >= ACKED);
     j = OVERLAPS_EVERY_QUORUM;
@@ -327,13 +367,22 @@ inline found() {
     skip
 }
 
-/* With STATIC_CHANGE, each start may find either list in zoo.cfg. Otherwise a server may not know that the
- * reconfiguration in its history is committed, and may have heard of one that its history lacks. */
-#ifdef STATIC_CHANGE
-#define MAY_USE(list) (list != JOINT)
-#else
+/* With STATIC_CHANGE, each start may find either list in zoo.cfg. Otherwise the files have the new list only after its
+ * commit, even if the history lacks it, and may have the old one at any start, because they are generated. A
+ * reconfiguration in the data then needs its quorum too (db/stored_members.rs). */
 #define HAS_RECONFIG (HISTORY(GET(s, TERM), GET(s, LEN)) & reconfig)
+#if defined(STATIC_CHANGE)
+#define MAY_USE(list) (list != JOINT)
+#elif defined(BUG_STALE_LIST_WINS)
+#define MAY_USE(list) (list == OLD || (list == NEW -> decided & reconfig : HAS_RECONFIG))
+#else
 #define MAY_USE(list) (list == NEW -> decided & reconfig : (list == JOINT) == (HAS_RECONFIG != 0))
+#endif
+
+#ifdef BUG_RECONFIG_IGNORES_OLD_LIST
+#define WHILE_PROPOSED NEW
+#else
+#define WHILE_PROPOSED JOINT
 #endif
 
 #define FOLLOWS (GET(s, PROMISED) == epoch[t] && GET(s, TERM) == t && !GET(s, LOST))
@@ -371,9 +420,12 @@ active proctype ensemble() {
         :: FOLLOWS && GET(s, LEN) < proposed[t] ->
             d_step { SET(s, LEN, GET(s, LEN) + 1); SET(s, REPLY(t), ACKED + GET(s, LEN)) }
         :: LEADS_IN(BROADCAST) && committed[t] < proposed[t] -> d_step { commit() }
+#ifdef STATIC_CHANGE
+        :: LEADS_IN(BROADCAST) && recorded[t] != lists[t] -> d_step { record_voters() }
+#endif
 #ifdef RECONFIG
         :: LEADS_IN(BROADCAST) && t == 1 && txns < TXNS && proposed[t] < 2 && !reconfig ->
-            d_step { propose(); reconfig = NEWLEADER_BIT(t) << proposed[t]; lists[t] = JOINT }
+            d_step { propose(); reconfig = NEWLEADER_BIT(t) << proposed[t]; lists[t] = WHILE_PROPOSED }
 #endif
 #ifdef EARLY_COMMIT
         :: t == 1 && FOLLOWS && !GET(s, LEADS) -> d_step { offer(); skip }
@@ -386,7 +438,7 @@ active proctype ensemble() {
             fi
         :: else
         fi;
-        d_step { normalize() }
+        d_step { normalize(); check_new_voters() }
     }
     od
 }

@@ -25,6 +25,7 @@ mod restored;
 mod session_table;
 mod site_registry;
 mod snapshot;
+mod stored_members;
 mod subtree;
 mod tenants;
 mod tree;
@@ -57,6 +58,7 @@ pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
 pub use site_registry::{SITE_REGISTRY_PATH, StoredRegistry};
 pub use snapshot::SnapshotChunks;
+pub(crate) use stored_members::{config_after, with_known_hosts};
 pub use subtree::{RestoreEffect, RestoreStep};
 pub use usage::{LargestSubtrees, SubtreeScan, SubtreeUsage};
 

@@ -3,7 +3,8 @@
 //! Quorate servers exchange heartbeats at short intervals. A peer that sends nothing for `quorate.heartbeat.timeoutMs`
 //! is suspected. Time during which this process was itself paused does not count, because it could not have received
 //! anything. After a pause, timeouts are deferred for one interval so that queued input is read first. If roles keep
-//! ending for missing heartbeats, the timeout doubles, until only `syncLimit` has an effect.
+//! ending for missing heartbeats, the timeout doubles, until only `syncLimit` has an effect. It stays doubled until
+//! a leader has lasted long enough to expire any session.
 
 use zk_wire::quorum::Heartbeat;
 
@@ -118,16 +119,15 @@ impl LivenessClock {
         }
     }
 
-    /// Records that a role ended for missing heartbeats. The timeout doubles if the leader fell silent within one
-    /// timeout of the previous loss, which is more likely a shared fault than a second failure.
-    pub(crate) fn back_off(&mut self) {
+    /// Records that a role ended for missing heartbeats. The timeout doubles if the previous loss was less than
+    /// `memory_ms`, or twice the timeout, ago.
+    pub(crate) fn back_off(&mut self, memory_ms: u64) {
         self.doublings = match self.at < self.backoff_until {
             true => DOUBLINGS_MAX.min(self.doublings + 1),
             false => 0,
         };
-        self.backoff_until = self
-            .at
-            .plus(self.timeout_ms.saturating_mul(2 << self.doublings));
+        let twice_ms = self.timeout_ms.saturating_mul(2 << self.doublings);
+        self.backoff_until = self.at.plus(twice_ms.max(memory_ms));
     }
 
     /// Builds a heartbeat that announces this server's heartbeat interval and `timeout_ms`.
@@ -298,7 +298,7 @@ mod tests {
         let (mut awake, _) = one_heartbeat();
         let timeouts = [1000, 4000, 9000, 30_000].map(|at| {
             turn(&mut awake, at);
-            awake.back_off();
+            awake.back_off(0);
             awake.timeout_ms()
         });
         assert_eq!(timeouts, [2000, 4000, 8000, 2000]);

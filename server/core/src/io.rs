@@ -169,6 +169,11 @@ pub enum Input {
     /// This server is about to stop. The reply is the event `MayLeave`, once its leader has a quorum without it. There
     /// is no reply if the leader does not support this request.
     Leave,
+    /// A server has answered an [`Output::Probe`].
+    Reached {
+        /// The server that has answered.
+        sid: Sid,
+    },
     /// This server is about to close its client connections and stop.
     Stopping,
     /// Replaces the credentials against which clients authenticate. A connection loses superuser rights that came from
@@ -431,6 +436,11 @@ pub enum Output {
     ObserverPort {
         /// Whether to listen on the observer master port.
         open: bool,
+    },
+    /// Open a new connection to the election port of `sid`, to test its address. Success is reported by `Input::Reached`.
+    Probe {
+        /// The server to connect to.
+        sid: Sid,
     },
     /// Connect to the quorum port of `leader`, retrying for up to `timeout_ms`. Completed by `LeaderConnected` or
     /// `LinkClosed`.

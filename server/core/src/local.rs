@@ -43,7 +43,7 @@ use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
 use crate::capacity::Capacity;
 use crate::config::{PeerConfig, disk_stall_ms};
-use crate::db::{CONFIG_PATH, Change, Database, HistoryState, LogEntry, Recovery, VoteAfterLoss};
+use crate::db::{Change, Database, HistoryState, LogEntry, Recovery, VoteAfterLoss};
 use crate::election::ElectionMemory;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::LivenessClock;
@@ -127,7 +127,7 @@ impl Local {
             // the file that is newer than the end of the log: its transaction was truncated or never acknowledged.
             let last = recovery.database.last_applied();
             let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
-            let seen = [in_file, recovery.config_after(listed, cfg.reconfig)];
+            let seen = [in_file, recovery.config_after(listed)];
             if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
                 ensemble.propose(seen);
             }
@@ -140,12 +140,13 @@ impl Local {
             .filter(|state| is_alone || state.epoch == recovery.current_epoch);
         let restored = restored.filter(|_| recovery.history_state == HistoryState::Whole);
         let committed = restored.map_or(recovery.committed, |_| Zxid::ZERO);
+        let keeper_support = KeeperSupport::new(&recovery.timeline);
         let mut local = Self {
             ensemble,
             fence,
             custody: Custody::new(recovery.timeline, committed),
             moves: MoveTable::default(),
-            keeper_support: KeeperSupport::default(),
+            keeper_support,
             duplicate: DuplicateRefusal::default(),
             log: Log::new(
                 recovery.database.last_applied(),
@@ -185,16 +186,6 @@ impl Local {
         local.snapshots.after_recovery(recovery.has_replayed);
         local.update_config_node(now);
         local
-    }
-
-    /// Writes the committed config to `/zookeeper/config`, unless that node already has it.
-    pub(crate) fn update_config_node(&mut self, now: Now) {
-        let text = self.ensemble.text().to_owned();
-        let shown = self.db.node(CONFIG_PATH).and_then(|node| node.data());
-        if shown != Some(text.as_bytes()) {
-            self.db
-                .set_config(&text, self.ensemble.version(), now.wall_ms);
-        }
     }
 
     /// Allocates the id (odd) for a connection that this server dials.

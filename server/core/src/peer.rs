@@ -104,6 +104,7 @@ impl Peer {
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
             self.abstention_deadline(),
+            self.local.election.withdrawn_until(),
             self.has_work().then(|| self.local.awake.now()),
         ]
         .iter()
@@ -289,9 +290,19 @@ impl Peer {
             }
             Input::Transfer {
                 to,
-                timeout_ms: patience_ms,
+                timeout_ms,
                 cause,
-            } => self.transfer(to, patience_ms, cause, now, out),
+            } => self.transfer(to, timeout_ms, cause, now, out),
+            Input::Reached { sid } => match &mut self.role {
+                Role::Leading(leading) => {
+                    leading.reached(self.local.cfg.sid, sid, &mut self.local, now, out)
+                }
+                Role::Learner(learner) => {
+                    learner.report_reached(sid, out);
+                    Ok(())
+                }
+                Role::Draining | Role::Looking(_) => Ok(()),
+            },
             Input::Bootstrap => {
                 self.bootstrap(out);
                 Ok(())
@@ -373,6 +384,7 @@ impl Peer {
         self.local.clients.end_pauses(&self.local.db);
         self.run_deferred(now, out)?;
         self.vote_again_if_due(now, out);
+        self.keep_history_if_due(now, out);
         self.retry_duplicate_if_due(now, out);
         self.advance_fence_if_due(now, out);
         let outcome = match &mut self.role {
@@ -446,7 +458,7 @@ impl Peer {
         let refusal = match &mut self.role {
             Role::Leading(leading) => {
                 match leading.begin_transfer(to, cause, timeout_ms, &self.local, now) {
-                    Ok(()) => return leading.continue_transfer(&mut self.local, out),
+                    Ok(()) => return leading.start_transfer(&mut self.local, now, out),
                     Err(refusal) => refusal,
                 }
             }

@@ -20,6 +20,10 @@ pub use event::{
     Oversized, PeerEvent, SyncKind, Wait,
 };
 
+/// The reason of [`PeerEvent::TransferRefused`] if a quorum can reach no successor. A later request may succeed.
+pub const NO_REACHABLE_SUCCESSOR: &str = "a quorum cannot connect to the election port of any successor; after a \
+     restart, its name may still resolve to an old address";
+
 /// The Zab phase that a server is in (Apache's `QuorumPeer.ZabState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {

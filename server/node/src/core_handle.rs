@@ -147,7 +147,8 @@ impl CoreHandle {
         if !self.queries.send_input(input).await {
             return Err("the server is shutting down".into());
         }
-        match timeout(time_limit + TRANSFER_MARGIN, outcomes.changed()).await {
+        // The limit applies to the search for a successor, and again to the handover.
+        match timeout(2 * time_limit + TRANSFER_MARGIN, outcomes.changed()).await {
             Ok(Ok(())) => outcomes
                 .borrow()
                 .clone()

@@ -88,6 +88,10 @@ pub(crate) struct Context {
     /// For each server with a hung disk, the time at which the hang ends.
     pub hung_disks: BTreeMap<u8, Us>,
     pub port_loss: Option<PortLoss>,
+    /// For a pair of servers, the time until which the first resolves the name of the second to an old address.
+    pub stale_names: BTreeMap<(u8, u8), Us>,
+    /// Set whenever a server requests a disk operation, or sends a quorum packet that is not periodic.
+    pub has_protocol_step: bool,
     /// Whether the run is still in its fault injection phase.
     pub faults_enabled: bool,
     /// Whether servers crash at random file system calls during that phase.
@@ -104,6 +108,13 @@ pub(crate) struct Context {
 }
 
 impl Context {
+    /// Whether a new connection from server `from` to the name of server `to` arrives there.
+    pub(crate) fn can_dial(&self, from: u8, to: u8) -> bool {
+        let stale_until = self.stale_names.get(&(from, to));
+        stale_until.is_none_or(|until| *until <= self.q.now())
+            && self.net.reachable(Host::Server(from), Host::Server(to))
+    }
+
     /// Returns the server id (`myid`) that `machine` runs with. It differs from `machine` only for a clone.
     pub(crate) fn server_id(&self, machine: u8) -> u8 {
         let clone = self.clone.filter(|clone| clone.machine == machine);

@@ -31,6 +31,9 @@ const TRANSFER_HOPS: Us = 12;
 /// Timeout of the leadership transfer that precedes a planned restart of the leader.
 const TRANSFER_TIMEOUT_MS: u64 = 2_000;
 
+/// The longest time for which a name resolves to the old address of a restarted server.
+const DNS_CACHE_US: Us = 3_000_000;
+
 impl World {
     fn next_step(&mut self, us: Us, step: DrillStep) {
         self.cx.q.after(us, Event::Drill(step));
@@ -53,6 +56,11 @@ impl World {
         self.partitions.is_empty() && self.servers.values().all(serves)
     }
 
+    fn has_stale_names(&self) -> bool {
+        let now = self.cx.q.now();
+        self.cx.stale_names.values().any(|until| *until > now)
+    }
+
     pub(crate) fn drill(&mut self, step: DrillStep) -> CheckResult {
         if !self.cx.faults_enabled {
             return Ok(());
@@ -63,7 +71,7 @@ impl World {
                 self.silent_losses = 0;
                 self.next_step(4_000 * self.cx.params.heartbeat_timeout_ms, DrillStep::Next);
             }
-            DrillStep::Next if self.all_serve() => self.begin_drill(),
+            DrillStep::Next if self.all_serve() && !self.has_stale_names() => self.begin_drill(),
             DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
             DrillStep::Restart(left) => return self.restart(left),
             DrillStep::Leave(left) => return self.leave(left),
@@ -193,9 +201,16 @@ impl World {
         {
             return self.stop(left);
         }
+        // While names are stale, the leader may have to keep its role. The outage then begins when it gives that up.
         let now = self.cx.q.now();
-        self.cx.checks.failover.on_server_lost(sid, now);
+        if !self.has_stale_names() {
+            self.cx.checks.failover.on_server_lost(sid, now);
+        }
         self.next_step(POLL_US, DrillStep::Leave(left));
+        self.request_transfer(sid)
+    }
+
+    fn request_transfer(&mut self, sid: u8) -> CheckResult {
         self.send_input(
             sid,
             Input::Transfer {
@@ -217,6 +232,7 @@ impl World {
         self.next_step(POLL_US, DrillStep::Leave(left));
         match self.role(sid) {
             Some((ServerState::Following, true)) => self.send_input(sid, Input::Leave),
+            Some((ServerState::Leading, true)) => self.request_transfer(sid),
             _ => Ok(()),
         }
     }
@@ -228,8 +244,20 @@ impl World {
         let sid = left.remove(0);
         let downtime_us = self.scenario_dice.between(100_000, 1_000_000);
         self.crash(sid, Crash::Process, Some(downtime_us));
+        if self.scenario_dice.percent(30) {
+            self.change_address(sid, downtime_us);
+        }
         self.next_step(downtime_us + POLL_US, DrillStep::Restart(left));
         Ok(())
+    }
+
+    /// Gives the server `sid` a new address, as a new pod gets. Each other server has its own DNS cache.
+    fn change_address(&mut self, sid: u8, downtime_us: Us) {
+        for other in self.sids() {
+            let cached_us = downtime_us + self.scenario_dice.between(0, DNS_CACHE_US);
+            let until = self.cx.q.now() + cached_us;
+            self.cx.stale_names.insert((other, sid), until);
+        }
     }
 
     fn send_input(&mut self, sid: u8, input: Input) -> CheckResult {

@@ -29,6 +29,12 @@ pub(crate) enum Event {
     ElectionArrive { from: u8, to: u8, message: Bytes },
     /// A learner tries to connect to its leader.
     Dial(Dial),
+    /// A probe of server `sid` has been answered by server `other`.
+    Reached {
+        sid: u8,
+        incarnation: u64,
+        other: u8,
+    },
     /// A learner's connection to its leader is established.
     Dialed {
         sid: u8,

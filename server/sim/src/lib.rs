@@ -35,6 +35,7 @@
 //! - Disasters: disk faults on a majority, unrelated ensembles and forced recoveries (`disasters.rs`), with a person who
 //!   accepts the losses that they justify (`person.rs`).
 //! - An administrator who wipes, copies, renames, joins and resizes servers, and follows their advice (`runbooks.rs`).
+//! - Joins and recoveries that are interrupted at each step, and restarts with outdated member lists (`runbooks/`).
 //! - Sites that are lost, promoted, restored, removed and created again (`sites.rs`).
 //! - ClickHouse Keeper's extensions on all or some servers (`keeper_rollout.rs`), and clients that behave like
 //!   ClickHouse (`client/keeper.rs`, `workload/keeper.rs`).

@@ -10,7 +10,8 @@ use zk_wire::jute::Reader;
 use zk_wire::quorum::Packet;
 use zk_wire::{SessionId, Zxid};
 
-use crate::context::Context;
+use crate::context::{Context, Port};
+use crate::endpoint::Host;
 use crate::endpoint::{End, StreamId};
 use crate::event::{Dial, Event};
 use crate::invariants::ledger::{Exception, writes_of};
@@ -45,6 +46,7 @@ impl Process {
         for output in outputs {
             match output {
                 Output::Disk { seq, op } => {
+                    cx.has_protocol_step = true;
                     self.on_disk_op_issued(cx, sid, &op)?;
                     self.disk.push(seq, op);
                 }
@@ -87,6 +89,25 @@ impl Process {
                         cx.observer_masters.insert(sid);
                     } else {
                         cx.observer_masters.remove(&sid);
+                    }
+                }
+                Output::Probe { sid: other } => {
+                    let other = u8::try_from(other.0).unwrap_or(0);
+                    trace(cx, "probe", sid, &[other], || format!("of {other}"));
+                    let is_dropped = cx.drops_traffic(Port::Election, sid, other)
+                        || cx.drops_traffic(Port::Election, other, sid);
+                    if cx.up.contains(&other) && cx.can_dial(sid, other) && !is_dropped {
+                        // The connection and the answer take two round trips.
+                        let link = (Host::Server(sid), Host::Server(other));
+                        let us = 4 * cx.net.delay(&mut cx.dice, link, cx.q.now());
+                        cx.q.after(
+                            us,
+                            Event::Reached {
+                                sid,
+                                incarnation,
+                                other,
+                            },
+                        );
                     }
                 }
                 Output::DialLeader {
@@ -234,6 +255,13 @@ impl Process {
         trace(cx, "packet", sid, head(&bytes), || {
             format!("over {link:?}: {packet:?}")
         });
+        cx.has_protocol_step |= !matches!(
+            packet,
+            Packet::Ping { .. }
+                | Packet::PingReply { .. }
+                | Packet::Heartbeat(_)
+                | Packet::Sessions(_)
+        );
         // An observer master relays NEWLEADER to its observers, which is not a claim to leadership.
         let repeats = cx.observer_masters.contains(&sid);
         if let Packet::NewLeader { zxid, .. } = packet
@@ -542,7 +570,14 @@ impl Process {
                 cx.newer_configs.insert(sid, *config);
                 Ok(())
             }
-            PeerEvent::ConfigActivated { .. } if cx.params.operation == Operation::Sites => Ok(()),
+            PeerEvent::ConfigActivated { .. }
+                if matches!(
+                    cx.params.operation,
+                    Operation::Sites | Operation::StaleLists
+                ) =>
+            {
+                Ok(())
+            }
             PeerEvent::ConfigActivated { version, members } => {
                 let checks = &mut cx.checks;
                 checks

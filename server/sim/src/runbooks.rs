@@ -4,9 +4,13 @@
 //!
 //! - `dead end`: the advice leads to one serving ensemble.
 //! - `named loss`: that ensemble has every acknowledged write that a member had, unless the advice gave up its data.
+//!
+//! Two further operations use the same administrator: `interruptions` and `stale_lists`.
 
 mod advice;
+mod interruptions;
 mod procedures;
+mod stale_lists;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +23,7 @@ use crate::event::Event;
 use crate::invariants::CheckResult;
 use crate::invariants::ledger::{Exception, writes_of};
 use crate::queue::Us;
+use crate::seed::Operation;
 use crate::server::disk::Crash;
 use crate::server::settings::{server_spec, write_committed};
 use crate::world::World;
@@ -52,21 +57,41 @@ impl World {
             held: BTreeMap::new(),
         };
         admin.stop(machines)?;
-        if admin.percent(70) {
-            admin.start(admin.members.clone());
-            admin.let_clients_in(ELECTION_US)?;
+        let operation = admin.world.cx.params.operation;
+        if operation == Operation::Interruptions {
+            admin.interrupt_each_step()
+        } else if operation == Operation::StaleLists {
+            admin.restart_with_stale_lists()
+        } else {
+            admin.perform_random_procedures()
         }
-        for _ in 0..admin.world.operation_dice.between(1, 3) {
-            for _ in 0..admin.world.operation_dice.between(1, 3) {
-                admin.perform_procedure()?;
-            }
-            admin.follow_advice()?;
-        }
-        Ok(())
+    }
+}
+
+/// Returns the static list of the voters `members`.
+fn list_of(members: &BTreeSet<u8>) -> Membership {
+    let line = |sid: &u8| (Sid(i64::from(*sid)), server_spec(*sid, false));
+    Membership {
+        servers: members.iter().map(line).collect(),
+        ..Membership::default()
     }
 }
 
 impl Administrator<'_> {
+    fn perform_random_procedures(&mut self) -> CheckResult {
+        if self.percent(70) {
+            self.start(self.members.clone());
+            self.let_clients_in(ELECTION_US)?;
+        }
+        for _ in 0..self.world.operation_dice.between(1, 3) {
+            for _ in 0..self.world.operation_dice.between(1, 3) {
+                self.perform_procedure()?;
+            }
+            self.follow_advice()?;
+        }
+        Ok(())
+    }
+
     fn percent(&mut self, percent: u64) -> bool {
         self.world.operation_dice.percent(percent)
     }
@@ -118,13 +143,12 @@ impl Administrator<'_> {
 
     /// Starts a server with the list `members`. Without any, it is standalone.
     fn start_with(&mut self, sid: u8, members: &BTreeSet<u8>) {
-        let line = |sid: &u8| (Sid(i64::from(*sid)), server_spec(*sid, false));
-        let list = Membership {
-            servers: members.iter().map(line).collect(),
-            ..Membership::default()
-        };
+        self.start_with_list(sid, &list_of(members));
+    }
+
+    fn start_with_list(&mut self, sid: u8, list: &Membership) {
         if let Some(server) = self.world.servers.get_mut(&sid) {
-            write_committed(&server.fs, &list);
+            write_committed(&server.fs, list);
             server.is_stopped = false;
             let pause = self.world.operation_dice.between(0, 300_000);
             self.world.cx.q.after(pause, Event::Start { sid });

@@ -37,6 +37,20 @@ pub enum Operation {
     Sites,
     /// Wipe, copy, rename, join and resize servers, and then follow their advice, instead of injecting random faults.
     Runbooks,
+    /// Interrupt each step of a join or a recovery once, instead of injecting random faults.
+    Interruptions,
+    /// Restart reconfigured servers with an outdated list of members, instead of injecting random faults.
+    StaleLists,
+}
+
+impl Operation {
+    /// Whether the administrator of `runbooks.rs` drives the run.
+    pub(crate) fn has_administrator(self) -> bool {
+        matches!(
+            self,
+            Self::Runbooks | Self::Interruptions | Self::StaleLists
+        )
+    }
 }
 
 /// The caller's configuration of a simulation run.
@@ -244,6 +258,12 @@ impl Parameters {
             70..76 if is_free && config.keeper != Some(true) && config.drills.is_none() => {
                 Operation::SlowClients
             }
+            76 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
+                Operation::Interruptions
+            }
+            77..79 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
+                Operation::StaleLists
+            }
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
@@ -254,7 +274,11 @@ impl Parameters {
             Operation::Disasters => self.for_disasters(&mut dice),
             Operation::Exhaustion => self.for_exhaustion(&mut dice),
             Operation::Sites => self.for_sites(),
-            Operation::Runbooks => self.for_runbooks(),
+            Operation::Runbooks | Operation::Interruptions => self.for_runbooks(operation),
+            Operation::StaleLists => Self {
+                first_version: dice.percent(50),
+                ..self.for_runbooks(operation)
+            },
             Operation::Degradation => self.for_degradation(&mut dice),
             Operation::Migration | Operation::Restore => self.for_move(operation, &mut dice),
         }
@@ -351,11 +375,11 @@ impl Parameters {
     }
 
     /// Adjusts the parameters for runbooks: five machines with the default storage settings and static member lists.
-    fn for_runbooks(self) -> Self {
+    fn for_runbooks(self, operation: Operation) -> Self {
         let mut params = self.for_sites();
         params.storage.policy.db_autocreate = true;
         Self {
-            operation: Operation::Runbooks,
+            operation,
             spares: 2,
             first_version: false,
             ..params
@@ -430,11 +454,9 @@ impl Parameters {
         !self.drills
             && !matches!(
                 self.operation,
-                Operation::Degradation
-                    | Operation::SlowClients
-                    | Operation::Sites
-                    | Operation::Runbooks
+                Operation::Degradation | Operation::SlowClients | Operation::Sites
             )
+            && !self.operation.has_administrator()
     }
 
     /// Returns the number of server machines: voters, observers and spares.

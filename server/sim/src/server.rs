@@ -298,6 +298,12 @@ impl Server {
             Event::Dialed { link, stream, .. } => self.dialed(cx, link, stream)?,
             Event::Accepted { stream, from, .. } => self.accepted(cx, stream, from)?,
             Event::SocketReady { stream, .. } => self.serve_socket(cx, stream)?,
+            Event::Reached { other, .. } => {
+                let input = Input::Reached {
+                    sid: Sid(other.into()),
+                };
+                self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
+            }
             Event::Tick { .. } => self.tick(cx)?,
             Event::Transfer { to, timeout_ms, .. } => {
                 let input = Input::Transfer {

@@ -91,8 +91,8 @@ impl World {
         let servers = params.servers;
         let may_fork = matches!(
             params.operation,
-            Operation::Disasters | Operation::Exhaustion | Operation::Sites | Operation::Runbooks
-        );
+            Operation::Disasters | Operation::Exhaustion | Operation::Sites
+        ) || params.operation.has_administrator();
         let mut cx = Context {
             q: Queue::new(),
             net: Net::new(params.delay_us),
@@ -113,6 +113,8 @@ impl World {
             flush_us: BTreeMap::new(),
             hung_disks: BTreeMap::new(),
             port_loss: None,
+            stale_names: BTreeMap::new(),
+            has_protocol_step: false,
             faults_enabled: true,
             blackout_armed: false,
             clone: None,
@@ -178,7 +180,7 @@ impl World {
         if self.cx.params.operation == Operation::Sites {
             return self.run_sites();
         }
-        if self.cx.params.operation == Operation::Runbooks {
+        if self.cx.params.operation.has_administrator() {
             return self.run_runbooks();
         }
         if self.cx.params.operation == Operation::Degradation {
@@ -210,7 +212,9 @@ impl World {
             | Operation::Degradation
             | Operation::SlowClients
             | Operation::Sites
-            | Operation::Runbooks => {}
+            | Operation::Runbooks
+            | Operation::Interruptions
+            | Operation::StaleLists => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => {
                 self.cx.q.after(first_us, Event::BackUp);
@@ -296,6 +300,7 @@ impl World {
         self.cx.slow_disks.clear();
         self.cx.hung_disks.clear();
         self.cx.port_loss = None;
+        self.cx.stale_names.clear();
         self.cx.flush_us.clear();
         self.cx.net.heal();
         for links in std::mem::take(&mut self.partitions) {
@@ -567,6 +572,9 @@ impl World {
             Event::Accepted { sid, .. } => self.dispatch_to_server(sid, None, event),
             Event::Dial(dial) => self.dispatch_to_server(dial.sid, Some(dial.incarnation), event),
             Event::Dialed {
+                sid, incarnation, ..
+            }
+            | Event::Reached {
                 sid, incarnation, ..
             }
             | Event::Tick { sid, incarnation }

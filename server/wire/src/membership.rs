@@ -186,7 +186,13 @@ impl Membership {
     /// Whether both configs have the same members, addresses, roles, groups and weights, ignoring the version.
     #[must_use]
     pub fn same_members(&self, other: &Self) -> bool {
-        self.servers == other.servers
+        self.servers == other.servers && self.same_quorums(other)
+    }
+
+    /// Whether both configs have the same voter ids, groups and weights.
+    #[must_use]
+    pub fn same_quorums(&self, other: &Self) -> bool {
+        self.voters().eq(other.voters())
             && self.groups == other.groups
             && self
                 .groups

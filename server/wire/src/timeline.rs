@@ -95,8 +95,10 @@ pub struct Timeline {
     pub forks: Vec<Fork>,
     /// Invariant: strictly ordered by `base`.
     pub terms: Vec<Term>,
-    /// The voters with which the last leader began its term. Empty if they are unknown.
+    /// The voters of the last leader, except the added ones that no leader has synchronized yet. Empty if they are unknown.
     pub voters: BTreeSet<Sid>,
+    /// The voters that had Keeper's extensions when they last connected to a leader.
+    pub keeper_voters: BTreeSet<Sid>,
     /// The config version with which this server has yielded to another side of a fork. A leader never sends it.
     pub yielded: Option<Zxid>,
 }
@@ -152,9 +154,10 @@ impl Timeline {
         self.terms.retain(|term| term.base < committed);
         self.forks.retain(|fork| fork.at < committed);
         self.voters.clear();
+        self.keeper_voters.clear();
     }
 
-    /// Whether the last leader is known to have begun its term without the voter `sid`.
+    /// Whether the voter `sid` was added to the members, and is not known to have been synchronized since.
     #[must_use]
     pub fn is_new_voter(&self, sid: Sid) -> bool {
         !self.voters.is_empty() && !self.voters.contains(&sid)
@@ -221,6 +224,12 @@ impl Timeline {
             .any(|fork| fork.at < zxid && zxid.epoch() < fork.epoch)
     }
 
+    /// Whether a person has forced a config in an epoch after that of `zxid`.
+    #[must_use]
+    pub fn was_forced_after(&self, zxid: Zxid) -> bool {
+        self.forced_forks().any(|fork| fork.epoch > zxid.epoch())
+    }
+
     /// Returns the last zxid that this history shares with `other`, if forced recoveries have separated them.
     #[must_use]
     pub fn fork_point(&self, other: &Self) -> Option<Zxid> {
@@ -265,6 +274,14 @@ impl Timeline {
         for sid in &self.voters {
             entry(sid.0.cast_unsigned(), Epoch(0), Zxid::ZERO, tag::VOTER);
         }
+        for sid in &self.keeper_voters {
+            entry(
+                sid.0.cast_unsigned(),
+                Epoch(0),
+                Zxid::ZERO,
+                tag::KEEPER_VOTER,
+            );
+        }
         if let Some(version) = self.yielded {
             entry(0, Epoch(0), version, tag::YIELDED);
         }
@@ -303,6 +320,9 @@ impl Timeline {
                 tag::VOTER if timeline.voters.len() < ENTRIES_MAX => {
                     timeline.voters.insert(Sid(id.cast_signed()));
                 }
+                tag::KEEPER_VOTER if timeline.keeper_voters.len() < ENTRIES_MAX => {
+                    timeline.keeper_voters.insert(Sid(id.cast_signed()));
+                }
                 _ => {}
             }
         }
@@ -319,6 +339,7 @@ mod tag {
     pub(super) const TERM: i32 = 5;
     pub(super) const YIELDED: i32 = 6;
     pub(super) const VOTER: i32 = 7;
+    pub(super) const KEEPER_VOTER: i32 = 8;
 }
 
 /// Whether a history that goes from `base` directly to `epoch` leaves out the transaction `zxid`.
@@ -430,6 +451,7 @@ mod tests {
             timeline.lineage = Some(Lineage { id, confirmed });
             timeline.yielded = confirmed.map(|_| at);
             timeline.voters.insert(Sid(timeline.forks.len() as i64));
+            timeline.keeper_voters.insert(Sid(7));
             timeline.push_fork(Fork {
                 id,
                 kind,

@@ -28,8 +28,8 @@ const RESTART_LIMIT: Duration = Duration::from_secs(60);
 /// The DNS domain of Services and pods.
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
 
-/// TTL of DNS records. Real clusters use 5 to 30 s; the tests replace pods often, so it is short.
-const TTL_SECONDS: u32 = 5;
+/// TTL of DNS records. kube-dns and AKS cache for this long, so a replaced pod's name keeps its old address for a while.
+const TTL_SECONDS: u32 = 30;
 
 /// TTL of cached NXDOMAIN responses. It is short because a new pod looks up its peers before their records exist.
 const DENIAL_TTL_SECONDS: u32 = 1;

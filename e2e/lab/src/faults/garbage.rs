@@ -310,6 +310,7 @@ fn quorum_packets() -> Vec<Packet> {
         supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
+        supports_probes: false,
     };
     vec![
         Packet::FollowerInfo(learner.clone()),

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use zk_wire::membership::{Membership, ServerSpec};
+use zk_wire::membership::Membership;
 use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::{NodeRecords, SnapshotItem};
 use zk_wire::timeline::Timeline;
@@ -12,8 +12,8 @@ use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
 use super::load::{PartLoader, SnapshotPart};
-use super::{Database, config_from_tree};
-use crate::config::{HistoryLimits, ReconfigSettings};
+use super::{Database, config_after, config_from_tree};
+use crate::config::HistoryLimits;
 
 const NO_SNAPSHOT: &str = "there is no snapshot to which this belongs";
 
@@ -131,29 +131,9 @@ impl Recovery {
     }
 
     /// Returns the config in the tree, if it succeeds the members that are `listed` in the server's files.
-    ///
-    /// A list without a version was written by a person, and wins as in Apache. The exception is a list that a
-    /// reconfiguration has outdated, as in a file that is generated at each start. Its servers have kept their addresses,
-    /// unlike those of a moved or copied ensemble.
     #[must_use]
-    pub fn config_after(
-        &self,
-        listed: &Membership,
-        settings: ReconfigSettings,
-    ) -> Option<Membership> {
-        let stored = self.config().filter(|tree| tree.version > listed.version)?;
-        let is_same_place = |(sid, own): (_, &ServerSpec)| {
-            let other = stored.servers.get(sid)?;
-            Some(own.quorum_addresses() == other.quorum_addresses())
-        };
-        let places = || listed.servers.iter().filter_map(is_same_place);
-        let was_reconfigured = Zxid::from_wire(stored.version).counter() > 0;
-        let is_outdated = match settings.versions_initial_config {
-            true => places().min() == Some(true),
-            // The files may never have been rewritten, so the tree is also the only record of a changed address.
-            false => places().max() != Some(false),
-        };
-        (listed.version != 0 || was_reconfigured && is_outdated).then_some(stored)
+    pub fn config_after(&self, listed: &Membership) -> Option<Membership> {
+        config_after(listed, &self.database, &self.timeline)
     }
 }
 

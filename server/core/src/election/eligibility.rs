@@ -45,7 +45,7 @@ pub(crate) struct VoterState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Participation {
     Active,
-    /// The server has just failed to lead or refused a leader, and lets the others elect one.
+    /// The server has just failed to lead or refused a leader, or is about to give up its history.
     Abstaining,
     /// The server takes no role: it has been refused as a duplicate, is fenced, or has unloaded its tree.
     Suspended,
@@ -225,7 +225,7 @@ pub(crate) enum Answer {
     Missing,
     /// The voter may have forgotten acknowledgements.
     AfterLoss,
-    /// The voter is no witness, but was only just added.
+    /// The voter was added to the members, and no leader has synchronized it yet. A failed attempt does not change that.
     NewVoter,
     Witness,
 }

@@ -79,6 +79,8 @@ pub(crate) struct ElectionMemory {
     /// Number of consecutive roles that ended before this server began to serve.
     failed_attempts: u32,
     abstention: Option<Abstention>,
+    /// Set while this server waits for proof that another history remains, before it gives up its own. The end of that wait.
+    withdrawn_until: Option<Mono>,
     /// Whether this server's vote counted in the election that led to the current role.
     has_counted: bool,
     /// Whether another voter has shown that the ensemble has a history, so that this server must not found a new one.
@@ -236,6 +238,15 @@ impl ElectionMemory {
         self.abstention = None;
     }
 
+    /// Withholds this server's vote and its lineage from the elections that start before `until`.
+    pub(crate) fn withdraw_history(&mut self, until: Mono) {
+        self.withdrawn_until = Some(until);
+    }
+
+    pub(crate) fn end_withdrawal(&mut self) {
+        self.withdrawn_until = None;
+    }
+
     /// Makes this observer dial the leader next time, instead of an observer master.
     pub(crate) fn bypass_masters(&mut self) {
         self.bypass_masters = true;
@@ -323,7 +334,7 @@ impl ElectionMemory {
     }
 
     pub(crate) fn abstains(&self) -> bool {
-        self.abstention.is_some()
+        self.abstention.is_some() || self.withdrawn_until.is_some()
     }
 
     /// The end of the abstention, once its time limit has started.
@@ -332,6 +343,10 @@ impl ElectionMemory {
             Abstention::Waiting => None,
             Abstention::Until(at) => Some(at),
         }
+    }
+
+    pub(crate) fn withdrawn_until(&self) -> Option<Mono> {
+        self.withdrawn_until
     }
 
     pub(crate) fn last_contacts(&self) -> &BTreeMap<Sid, Mono> {
@@ -368,6 +383,7 @@ impl Default for ElectionMemory {
             bypass_masters: false,
             failed_attempts: 0,
             abstention: None,
+            withdrawn_until: None,
             has_counted: false,
             knows_of_history: false,
             members_on_apache: BTreeSet::new(),

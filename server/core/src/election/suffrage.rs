@@ -31,7 +31,7 @@ pub(super) struct Suffrage {
     right: Right,
     /// The description of this server in its notifications; `None` if it imitates Apache.
     sender: Option<SenderHistory>,
-    /// The voters that this server's last leader did not have.
+    /// The added voters that no leader has synchronized yet.
     new_voters: BTreeSet<Sid>,
     /// The end of the founding delay, until it has passed.
     founds_at: Option<Mono>,

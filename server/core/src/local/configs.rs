@@ -5,13 +5,16 @@ use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use super::Local;
+use crate::db::{CONFIG_PATH, config_after, with_known_hosts};
 use crate::ensemble::Configs;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 use crate::time::Now;
 
-fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
-    a.quorum_addresses() == b.quorum_addresses()
+/// Whether a server that listens at the quorum address of `old` also listens at that of `new`.
+fn same_quorum_address(old: &ServerSpec, new: &ServerSpec) -> bool {
+    let is_same_port = old.quorum_port == new.quorum_port;
+    old.quorum_addresses() == new.quorum_addresses() || old.has_wildcard_host() && is_same_port
 }
 
 /// Whether a history that ends at `last` can contain the transaction that proposed `config`. A config's version is that
@@ -28,9 +31,30 @@ impl Local {
         self.cfg.reconfig.enabled && self.cfg.membership.is_some()
     }
 
+    /// Writes the committed config to `/zookeeper/config`, unless that node already has it.
+    ///
+    /// Files without a version may be generated at each start, so the node may be the only record of a reconfiguration.
+    /// It keeps that until this server serves, or a snapshot would lose it.
+    pub(crate) fn update_config_node(&mut self, now: Now) {
+        let committed = self.ensemble.committed();
+        let is_only_record = committed.version == 0 && self.reconfigurable() && !self.serving;
+        let stored = is_only_record
+            .then(|| config_after(committed, &self.db, self.custody.timeline()))
+            .flatten();
+        let (text, version) = match stored {
+            Some(stored) => (stored.to_text(), stored.version),
+            None => (self.ensemble.text().to_owned(), committed.version),
+        };
+        let shown = self.db.node(CONFIG_PATH).and_then(|node| node.data());
+        if shown != Some(text.as_bytes()) {
+            self.db.set_config(&text, version, now.wall_ms);
+        }
+    }
+
     /// Records `next` as the last proposed config. A config that is not newer than the committed one withdraws the
     /// proposal.
     pub(crate) fn set_proposed_config(&mut self, next: Membership, out: &mut Outputs) {
+        let next = with_known_hosts(next, self.ensemble.committed());
         if self.reconfigurable() && self.ensemble.propose(next) {
             self.publish_configs(out);
         }
@@ -89,6 +113,7 @@ impl Local {
             return false;
         }
         let observed = self.ensemble.is_observer();
+        let next = with_known_hosts(next, self.ensemble.committed());
         let before = self.ensemble.activate(next);
         self.publish_configs(out);
         self.update_config_node(now);

@@ -6,6 +6,9 @@ use crate::time::Mono;
 /// The time for which a server keeps its clients without any sign of a leader change, in ms.
 pub(crate) const ISOLATION_MS: u64 = 1_000;
 
+/// The time beyond a session's timeout until a new leader has expired it: the election, and the rounding up to a tick.
+const EXPIRY_MARGIN_TICKS: u64 = 3;
+
 impl Local {
     /// Whether this server and the voters that have looked for a leader since `at` are a quorum.
     pub(crate) fn is_quorum_looking_since(&self, at: Mono) -> bool {
@@ -19,6 +22,9 @@ impl Local {
         let sync_ms = self.ticks(self.cfg.sync_limit);
         let rest_ms = sync_ms.saturating_sub(self.awake.timeout_ms());
         self.resuming.isolation_check_at = Some(self.awake.now().plus(rest_ms.max(ISOLATION_MS)));
-        self.awake.back_off();
+        // Each leader restarts all session timeouts, so early elections that recur sooner would keep a dead client's locks.
+        let longest_ms = self.db.sessions().map(|(_, timeout_ms)| timeout_ms).max();
+        let expiry_ms = |ms: i32| u64::from(ms.unsigned_abs()) + self.ticks(EXPIRY_MARGIN_TICKS);
+        self.awake.back_off(longest_ms.map_or(0, expiry_ms));
     }
 }

@@ -2,29 +2,48 @@
 //!
 //! ClickHouse reads the feature flags once per connection, and the connection outlives leader changes. So the writes
 //! are announced only while every voter supports them. Each learner states its support when it connects, and the leader
-//! distributes what it knows. A new leader starts from that knowledge, so the death of a voter changes nothing.
+//! distributes what it knows. The timeline keeps that knowledge across restarts, so an absent voter keeps its support.
 //!
 //! A voter can still return as another program and win an election before anyone has noticed. Its learners see that it
 //! sends no [`Packet::KeeperSupport`], and close the affected connections instead of resuming them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Sid;
 use zk_wire::quorum::Packet;
+use zk_wire::timeline::Timeline;
 
+use super::Local;
 use crate::ensemble::Ensemble;
 use crate::io::{LinkId, Output, Outputs};
 use crate::status::KeeperWrites;
 
 /// The last known support of each server for Keeper's writes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct KeeperSupport {
     servers: BTreeMap<Sid, bool>,
     /// The state that the client connections were last adjusted to; `None` while there is no leader.
     pub(crate) in_effect: Option<KeeperWrites>,
 }
 
+impl Local {
+    /// The voters that are known to support Keeper's writes. A server without the extensions tracks none.
+    pub(crate) fn keeper_voters(&self) -> BTreeSet<Sid> {
+        let supports = |sid: &Sid| self.keeper_support.servers.get(sid) == Some(&true);
+        let voters = self.ensemble.voters().filter(supports);
+        voters.filter(|_| self.cfg.keeper.is_some()).collect()
+    }
+}
+
 impl KeeperSupport {
+    pub(super) fn new(timeline: &Timeline) -> Self {
+        let voters = timeline.keeper_voters.iter();
+        Self {
+            servers: voters.map(|sid| (*sid, true)).collect(),
+            in_effect: None,
+        }
+    }
+
     /// Adds first-hand knowledge, and forgets the other servers unless they are relevant. Returns true if anything
     /// changed.
     pub(crate) fn record(

@@ -23,9 +23,13 @@ impl Local {
         let mut timeline = self.custody.timeline().clone();
         timeline.truncate(self.log.last());
         timeline.yielded = None;
-        timeline.voters = self.ensemble.committed_voters().clone();
+        // This attempt may fail, so it must not change who is new.
+        timeline.voters = self.ensemble.committed_voters() - &self.new_voters();
+        timeline.keeper_voters = self.keeper_voters();
         let (id, base) = (self.term_id(epoch), timeline.last_txn(self.log.last()));
-        let is_final = self.custody.lineage().is_some_and(|claim| claim.is_final);
+        // Another server may know that a logged transaction is committed, and so regard the lineage as final.
+        let claim = timeline.claim(base.max(self.custody.committed()));
+        let is_final = claim.is_some_and(|claim| claim.is_final);
         let unconfirmed = |id| Lineage {
             id,
             confirmed: None,

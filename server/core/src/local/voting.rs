@@ -51,8 +51,9 @@ impl Local {
     /// The description of this server's history in its election notifications.
     pub(crate) fn sender_history(&self) -> Option<SenderHistory> {
         let state = self.voter_state();
+        let is_withdrawn = self.election.withdrawn_until().is_some();
         (!self.cfg.like_apache).then(|| SenderHistory {
-            lineage: self.custody.lineage(),
+            lineage: self.custody.lineage().filter(|_| !is_withdrawn),
             exists: state.has_history(),
             last: state.last,
             is_witness: state.is_witness(),
@@ -66,7 +67,7 @@ impl Local {
         looking.status(&self.ensemble, self.election.last_contacts(), times)
     }
 
-    /// The voters that this server's last leader did not have.
+    /// The voters that were added to the members, and that no leader is known to have synchronized.
     pub(crate) fn new_voters(&self) -> BTreeSet<Sid> {
         let timeline = self.custody.timeline();
         let voters = self.ensemble.voters();

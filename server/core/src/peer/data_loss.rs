@@ -1,8 +1,13 @@
 //! Reports why a server stays out of service to protect data, and lets a person accept the loss instead.
+//!
+//! A tool may run `accept-loss` on all servers at once, and the last history must survive that. So a server with a split
+//! history first *withdraws* it: it starts a new election round, in which it claims no lineage. It gives the history up
+//! only when another voter claims one in that round or later. The server that withdraws in the highest round hears no such
+//! claim, and keeps its data.
 
 use std::cmp::Reverse;
 
-use zk_wire::{Sid, Zxid};
+use zk_wire::{Round, Sid, Zxid};
 
 use super::Peer;
 use super::role::Role;
@@ -12,6 +17,11 @@ use crate::time::Now;
 
 /// Time in ms without a notification after which a voter is reported as absent. Votes are resent more often.
 const ABSENT_MS: u64 = 7_000;
+
+/// Time in ms for which a server that has withdrawn its history waits for another voter's claim.
+const WITHDRAWAL_MS: u64 = 3_000;
+
+const SET_ASIDE: &str = "this server sets its own data aside, and takes the leader's";
 
 impl Peer {
     /// Returns the reason for which this server waits for another server or for a person, if any.
@@ -47,6 +57,33 @@ impl Peer {
     pub(super) fn abandon_if_unused(&mut self, now: Now, out: &mut Outputs) {
         if self.split_history().is_some() && self.local.has_unused_history() {
             self.abandon("no client has written to its history", now, out);
+        }
+    }
+
+    /// Gives up the withdrawn history, if another voter has claimed its own in `round`.
+    pub(super) fn abandon_if_withdrawn(&mut self, round: Round, now: Now, out: &mut Outputs) {
+        let election = &mut self.local.election;
+        if election.withdrawn_until().is_none() || round < election.round() {
+            return;
+        }
+        election.end_withdrawal();
+        self.abandon("its history was abandoned on request", now, out);
+        out.push(Output::Event(PeerEvent::LossAccepted(Ok(SET_ASIDE))));
+    }
+
+    /// Refuses the request to accept a loss, if no other voter has claimed a history in time.
+    pub(super) fn keep_history_if_due(&mut self, now: Now, out: &mut Outputs) {
+        let election = &mut self.local.election;
+        if election.withdrawn_until().is_none_or(|at| now.mono < at) {
+            return;
+        }
+        election.end_withdrawal();
+        out.push(Output::Event(PeerEvent::LossAccepted(Err(
+            "no other server has confirmed that it keeps its history, so this may be the last one; run this command \
+             only on the servers whose data you give up",
+        ))));
+        if matches!(self.role, Role::Looking(_)) {
+            self.restart_election(now, out);
         }
     }
 
@@ -113,9 +150,17 @@ impl Peer {
         let is_looking = matches!(self.role, Role::Looking(_) | Role::Draining);
         let result = if !self.local.fence.is_open() {
             Err("this server stays out because of another site; its status names the remedy")
-        } else if self.local.custody.has_just_refused(now.mono) || self.split_history().is_some() {
+        } else if self.local.election.withdrawn_until().is_some() {
+            // The reply to the earlier request answers this one too.
+            return;
+        } else if self.split_history().is_some() {
+            self.local
+                .election
+                .withdraw_history(now.mono.plus(WITHDRAWAL_MS));
+            return self.restart_election(now, out);
+        } else if self.local.custody.has_just_refused(now.mono) {
             self.abandon("its history was abandoned on request", now, out);
-            Ok("this server sets its own data aside, and takes the leader's")
+            Ok(SET_ASIDE)
         } else if self.local.duplicate.stays_out() {
             Err("another running server has this server's id; stop one of them instead")
         } else if !is_looking {
@@ -141,8 +186,7 @@ impl Peer {
             )
         } else {
             self.local.vote_despite_loss();
-            self.role = Role::Draining;
-            self.elect_when_drained(now, out);
+            self.restart_election(now, out);
             Ok(
                 "this server votes with the data that it has left, until it restarts or has a leader",
             )

@@ -38,6 +38,12 @@ impl Peer {
         }
     }
 
+    /// Ends the current election, and starts one in the next round with this server's present vote.
+    pub(super) fn restart_election(&mut self, now: Now, out: &mut Outputs) {
+        self.role = Role::Draining;
+        self.elect_when_drained(now, out);
+    }
+
     fn start_election(&mut self, successor: Option<Sid>, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         let state = VoterState {
@@ -77,8 +83,7 @@ impl Peer {
     pub(super) fn vote_again_if_due(&mut self, now: Now, out: &mut Outputs) {
         if self.abstention_deadline().is_some_and(|at| at <= now.mono) {
             self.local.election.end_abstention();
-            self.role = Role::Draining;
-            self.elect_when_drained(now, out);
+            self.restart_election(now, out);
         }
     }
 
@@ -268,7 +273,7 @@ impl Peer {
         self.elected(outcome, now, out);
     }
 
-    /// Records the contact with `from`, and ends a role whose heartbeats are missing if the notification justifies that.
+    /// Records the contact with `from`, and ends the role if the notification shows that it has lost its quorum.
     fn check_suspicion(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
         let Local {
             election, ensemble, ..
@@ -279,12 +284,13 @@ impl Peer {
         if !ensemble.is_voter(from) {
             return;
         }
-        if n.round > self.local.election.round()
-            && self
-                .role
-                .leading()
-                .is_some_and(|leading| leading.misses(from, &self.local))
-        {
+        let is_later = n.round > self.local.election.round();
+        let is_deserted = |leading: &Leading| {
+            is_later && leading.misses(from, &self.local)
+                || n.state == ServerState::Looking
+                    && leading.is_stranded_without(from, &self.local.ensemble)
+        };
+        if self.role.leading().is_some_and(is_deserted) {
             let why = "its followers have started another election".to_owned();
             let RoleOver(why) = fail(why, &mut self.local, out);
             return self.end_role(&why, true, now, out);
@@ -328,6 +334,7 @@ impl Peer {
             && self.local.ensemble.is_voter(from)
         {
             looking.record_foreign(from, n, &self.local.ensemble, now.mono, out);
+            self.abandon_if_withdrawn(n.round, now, out);
         }
         !is_ignored && (is_foreign || !self.adopt_config(n, now, out))
     }
@@ -352,8 +359,7 @@ impl Peer {
         if before.same_members(self.local.ensemble.committed()) {
             return false;
         }
-        self.role = Role::Draining;
-        self.elect_when_drained(now, out);
+        self.restart_election(now, out);
         true
     }
 }

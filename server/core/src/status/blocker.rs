@@ -97,7 +97,8 @@ impl fmt::Display for Blocker {
                 f,
                 "no leader can be elected: this server has the data of another ensemble than {}, for example \
                  because one of them ran alone. Histories cannot be merged. Choose the one to keep, and accept the \
-                 loss on each server that has another. To set this server's {nodes} znodes aside, run `{ACCEPT_LOSS}`",
+                 loss on each server that has another. To set this server's {nodes} znodes aside, run `{ACCEPT_LOSS}`. If that \
+                 runs on all servers, one of them keeps its data",
                 servers(others)
             ),
             Self::Yielded => f.write_str(

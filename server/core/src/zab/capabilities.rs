@@ -13,6 +13,8 @@ pub(crate) struct Capabilities {
     pub(crate) timeline: bool,
     /// Leadership transfer, digest comparison, and TRUNC across epochs.
     pub(crate) transfer: bool,
+    /// The learner probes a successor on request, and answers probes.
+    pub(crate) probes: bool,
     pub(crate) heartbeats: bool,
     /// A second connection for lease renewals, and reports of progress and capacity.
     pub(crate) lease_link: bool,
@@ -31,6 +33,7 @@ impl Capabilities {
             sessions,
             timeline: sessions && info.has_timeline(),
             transfer: info.supports_transfer,
+            probes: sessions && info.supports_probes,
             heartbeats: info.supports_heartbeats,
             lease_link: sessions && info.supports_lease_link,
             early_commit: info.commits_early && cfg.early_commit && !is_observer,

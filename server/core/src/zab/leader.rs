@@ -30,8 +30,10 @@ mod requests;
 mod room;
 mod sessions;
 mod step_down;
+mod successor;
 mod sync;
 mod sync_pacing;
+mod timeline;
 mod touch_reports;
 mod transfer;
 mod witnesses;
@@ -63,6 +65,7 @@ use late_promise::LatePromises;
 use lease_links::LeaseLink;
 use link::{Link, LinkState};
 pub(crate) use step_down::fail;
+use successor::SuccessorSearch;
 use sync_pacing::SyncPacing;
 use touch_reports::TouchReports;
 use transfer::Transfer;
@@ -142,8 +145,6 @@ pub(crate) struct Leading {
     witnesses: Witnesses,
     /// The timeline of this leadership, from the moment at which its epoch is chosen.
     timeline: Timeline,
-    /// Whether the lineage was unconfirmed when the epoch was chosen.
-    confirms_late: bool,
     /// The earliest epoch in which this server may lead with its restored backup; 0 if it was not restored.
     restored_into: Epoch,
     /// The time at which the discovery or synchronization phase fails, unless it makes progress.
@@ -155,6 +156,8 @@ pub(crate) struct Leading {
     /// The number of session reconnects in this epoch, used to generate `MoveId`s.
     move_counter: u64,
     late_promises: LatePromises,
+    /// The first part of a leadership transfer, during which this server still proposes.
+    search: Option<SuccessorSearch>,
     transfer: Option<Transfer>,
     backlog: Backlog,
     sync_pacing: SyncPacing,
@@ -207,7 +210,6 @@ impl Leading {
             history_at_start: (local.voter_state().history_epoch(), local.log.last()),
             witnesses: Witnesses::new(local),
             timeline: Timeline::default(),
-            confirms_late: false,
             restored_into: epoch_after_restore(local, now),
             stage_deadline: now.mono.plus(local.ticks(local.cfg.init_limit)),
             ping_at: now.mono,
@@ -216,6 +218,7 @@ impl Leading {
             confirmations: Confirmations::default(),
             move_counter: 0,
             late_promises: LatePromises::default(),
+            search: None,
             transfer: None,
             backlog: Backlog::default(),
             sync_pacing: SyncPacing::default(),
@@ -291,6 +294,7 @@ impl Leading {
         };
         let at = self.expiry_deadline(&local.awake).map_or(at, |e| at.min(e));
         let at = self.transfer.as_ref().map_or(at, |h| at.min(h.deadline()));
+        let at = self.search.as_ref().map_or(at, |s| at.min(s.deadline()));
         let paused_until = self.paused_until(local);
         let at = paused_until.map_or(at, |until| at.min(until));
         Some(if self.standalone {
@@ -400,7 +404,7 @@ impl Leading {
             }
             (LinkState::ExpectNewLeaderAck, Packet::Ack(zxid)) => self
                 .ack_new_leader(id, zxid, local, now, out)
-                .map(|()| self.confirm_lineage(Some(id), local, out)),
+                .map(|()| self.update_timeline(local, out)),
             (LinkState::ExpectInfo, Packet::Sessions(packet)) => {
                 self.attach_lease_link(id, &packet, local)
             }
@@ -434,7 +438,7 @@ impl Leading {
             }
             OnDurable::EpochBegun => {
                 self.count_new_leader_ack(self.me, local, now, out);
-                self.confirm_lineage(None, local, out);
+                self.update_timeline(local, out);
                 self.admit_non_witnesses(local, now, out)
             }
             OnDurable::SelfAck(zxid) => {
@@ -467,6 +471,7 @@ impl Leading {
                 self.start_comparison(local, now, out);
             }
             self.check_comparison_timeout(now, out);
+            self.continue_search(local, now, out)?;
             self.check_transfer(local, now, out)?;
             self.drain_backlog(local, now, out)?;
             if self.heartbeat_at <= now.mono {

@@ -2,9 +2,10 @@
 
 use zk_core::PeerEvent;
 use zk_core::config::ClientLimits;
+use zk_core::status::NO_REACHABLE_SUCCESSOR;
 
 use crate::cluster::Cluster;
-use crate::helpers::{THREE, create, three};
+use crate::helpers::{THREE, create, three, write};
 
 fn step_downs(c: &Cluster, sid: i64) -> usize {
     let is_it = |event: &PeerEvent| matches!(event, PeerEvent::DiskTooSlow { .. });
@@ -160,4 +161,23 @@ fn leader_with_a_full_disk_queue_keeps_leading_if_write_pauses_are_short_or_no_q
         assert!(c.status(3).disk_backlog_bytes > 1000, "{slow:?}");
         assert_eq!((c.leader(), step_downs(&c, 3)), (Some(3), 0), "{slow:?}");
     }
+}
+
+#[test]
+fn leadership_goes_to_a_voter_that_a_quorum_can_reach() {
+    let mut c = three();
+    c.unreachable_port = Some(2);
+    c.transfer(3, Some(2));
+    write(&mut c, 1, "/during-the-search");
+    c.run(5000);
+    let reason = NO_REACHABLE_SUCCESSOR.to_owned();
+    assert!(
+        c.events
+            .contains(&(3, PeerEvent::TransferRefused { reason }))
+    );
+    assert_eq!((c.leader(), c.status(3).epoch.0), (Some(3), 1));
+
+    c.transfer(3, None);
+    c.run(500);
+    assert_eq!((c.leader(), c.status(1).epoch.0), (Some(1), 2));
 }

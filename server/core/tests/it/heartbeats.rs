@@ -47,6 +47,24 @@ fn leader_detects_quorum_loss_by_heartbeat_timeout_and_refuses_new_clients() {
 }
 
 #[test]
+fn dead_session_expires_although_every_leader_pauses_beyond_the_heartbeat_timeout() {
+    let mut c = patient(2000);
+    c.session_timeout_ms = 20_000;
+    let (holder, _) = c.connect(1, None);
+    c.send(1, holder, 1, create("/lock", 1));
+    assert_eq!(c.headers(holder), [(1, 0)]);
+    c.leave(1, holder);
+    for _ in 0..6 {
+        let leader = c.leader().unwrap();
+        c.pause(leader);
+        c.run(2600);
+        c.resume(leader, |_| ());
+        c.run(7400);
+    }
+    assert_eq!(c.status(1).sessions, 0);
+}
+
+#[test]
 fn without_heartbeats_a_silent_leader_is_replaced_only_after_sync_limit() {
     let mut c = patient(0);
     c.pause(3);

@@ -1,6 +1,6 @@
 //! Tests elections with empty voters, and servers whose leader lacks their committed transactions.
 
-use zk_core::{Blocker, Input};
+use zk_core::{Blocker, HistoryState, Input, PeerEvent};
 use zk_wire::Sid;
 use zk_wire::recovery::SetAside;
 
@@ -217,6 +217,30 @@ fn voters_with_different_histories_say_so_and_keep_the_one_that_is_chosen() {
     (2..=3).for_each(|sid| accept_loss(&mut c, sid));
     assert!((1..=3).all(|sid| has(&mut c, sid, "/of-1-0")));
     assert_eq!(c.disk(3).set_aside, Some(SetAside::State));
+}
+
+#[test]
+fn loss_accepted_on_all_servers_at_once_keeps_a_history() {
+    let mut c = three_histories();
+    (1..=3).for_each(|sid| c.pause(sid));
+    (1..=3).for_each(|sid| c.deliver((Sid(sid), Input::AcceptLoss)));
+    (1..=3).for_each(|sid| c.resume(sid, |_| ()));
+    c.run(10_000);
+    let replies = c.events.iter().filter_map(|(_, event)| {
+        let PeerEvent::LossAccepted(reply) = event else {
+            return None;
+        };
+        Some(reply.is_ok())
+    });
+    let accepted: Vec<bool> = replies.collect();
+    assert!(
+        accepted.len() == 3 && accepted.contains(&false),
+        "{accepted:?}"
+    );
+    assert!((1..=3).any(|sid| c.status(sid).history == HistoryState::Whole));
+
+    (1..=3).for_each(|sid| accept_loss(&mut c, sid));
+    assert!((1..=3).any(|kept| has(&mut c, 1, &format!("/of-{kept}-0"))));
 }
 
 #[test]

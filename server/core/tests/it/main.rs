@@ -31,6 +31,7 @@ mod learner;
 mod leases;
 mod limits;
 mod lost_data;
+mod member_lists;
 mod memory;
 mod observer_links;
 mod observer_masters;

@@ -9,22 +9,22 @@ use zk_wire::membership::Membership;
 use zk_wire::{Sid, election::ServerState};
 
 use crate::cluster::{Cluster, NO_SESSION};
-use crate::helpers::{create, exists, start};
+use crate::helpers::{create, exists};
 use crate::scripted::{Setup, z};
 
 const ADDED: &str = "server.4=d:2888:3888:participant;2181";
 
-fn line(sid: i64) -> String {
+pub(crate) fn line(sid: i64) -> String {
     let host = ["a", "b", "c", "d", "e"][usize::try_from(sid - 1).unwrap()];
     format!("server.{sid}={host}:2888:3888;2181")
 }
 
-fn lines(sids: &[i64]) -> String {
+pub(crate) fn lines(sids: &[i64]) -> String {
     let lines: Vec<String> = sids.iter().map(|sid| line(*sid)).collect();
     lines.join("\n")
 }
 
-fn change(joining: Option<&str>, leaving: Option<&str>, from_config: i64) -> Request {
+pub(crate) fn change(joining: Option<&str>, leaving: Option<&str>, from_config: i64) -> Request {
     Request::Reconfig(ReconfigRequest {
         joining: joining.map(str::to_owned),
         leaving: leaving.map(str::to_owned),
@@ -33,7 +33,7 @@ fn change(joining: Option<&str>, leaving: Option<&str>, from_config: i64) -> Req
     })
 }
 
-fn replace(members: &str) -> Request {
+pub(crate) fn replace(members: &str) -> Request {
     Request::Reconfig(ReconfigRequest {
         new_members: Some(members.to_owned()),
         from_config: -1,
@@ -53,14 +53,14 @@ fn three() -> Cluster {
     c
 }
 
-fn config(c: &Cluster, sid: i64) -> Membership {
+pub(crate) fn config(c: &Cluster, sid: i64) -> Membership {
     let configs = c.status(sid).configs.unwrap();
     assert_eq!(configs.proposed, None, "server {sid}");
     configs.committed
 }
 
 /// Asks `sid` and gives the code of the answer.
-fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
+pub(crate) fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     let (conn, welcome) = c.connect(sid, None);
     assert_ne!(Some(welcome.session), Some(NO_SESSION));
     c.send(sid, conn, 1, request);
@@ -313,23 +313,6 @@ fn first_leader_assigns_a_version_to_the_initial_config_if_enabled() {
     c.start(3);
     c.run(3000);
     assert_eq!(config(&c, 3).version, 0x1_0000_0000);
-}
-
-#[test]
-fn list_without_a_version_wins_over_the_tree_unless_a_reconfig_has_outdated_it() {
-    let moved = lines(&[1, 2, 3]).replace(":2888", "-copy:2888");
-    for (file, expected) in [(lines(&[1, 2, 3]), lines(&[2, 3])), (moved.clone(), moved)] {
-        let mut c = Cluster::new(&lines(&[1, 2, 3]));
-        (c.reconfig.versions_initial_config, c.auth.skip_acl) = (true, true);
-        start(&mut c, &[1, 2, 3]);
-        assert_eq!(ask(&mut c, 3, change(None, Some("1"), -1)), 0);
-        (1..=3).for_each(|sid| c.kill(sid));
-        (1..=3).for_each(|sid| c.lose_config_files(sid));
-        c.set_file(&file);
-        start(&mut c, &[2, 3]);
-        let expected = Membership::parse(&expected).unwrap();
-        assert_eq!(config(&c, 3).lines(), expected.lines());
-    }
 }
 
 #[test]

@@ -77,6 +77,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
+        supports_probes: false,
         instance: None,
     }
 }
@@ -243,6 +244,7 @@ impl ScriptedServer {
                 Output::CloseClient { .. }
                 | Output::ClientSocket { .. }
                 | Output::Configs(_)
+                | Output::Probe { .. }
                 | Output::Discard(_)
                 | Output::Read(_)
                 | Output::QuorumPort { .. }

@@ -3,6 +3,7 @@
 use zk_core::{Blocker, Input};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
+use zk_wire::quorum::Packet;
 
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, has, start, three, write};
@@ -82,6 +83,53 @@ fn new_voter_completes_a_quorum_beside_a_dead_one() {
     c.join(4, &four());
     start(&mut c, &[1, 2]);
     assert!([1, 2, 4].into_iter().all(|sid| has(&mut c, sid, "/kept")));
+}
+
+#[test]
+fn new_voter_completes_a_quorum_at_once_after_its_first_synchronization_was_interrupted() {
+    let mut c = three();
+    write(&mut c, 3, "/kept");
+    (1..=3).for_each(|sid| c.kill(sid));
+    c.set_file(&four());
+    c.join(4, &four());
+    (1..=2).for_each(|sid| c.boot(sid));
+    c.run_until(|c| {
+        matches!(
+            c.next(),
+            Some((
+                4,
+                Input::LeaderSnapshot { .. }
+                    | Input::LeaderPacket {
+                        packet: Packet::Diff(_),
+                        ..
+                    }
+            ))
+        )
+    });
+    c.withhold_next();
+    c.link_breaks(4);
+    c.run(2000);
+    assert!([1, 2, 4].into_iter().all(|sid| has(&mut c, sid, "/kept")));
+}
+
+#[test]
+fn voter_is_new_until_a_leader_has_synchronized_it() {
+    for was_synchronized in [false, true] {
+        let mut c = three();
+        (1..=3).for_each(|sid| c.kill(sid));
+        c.set_file(&four());
+        start(&mut c, &[1, 2, 3]);
+        if was_synchronized {
+            c.join(4, &four());
+            c.run(3000);
+            c.kill(4);
+            c.wipe(4);
+        }
+        c.kill(3);
+        c.join(4, &four());
+        c.run(10_000);
+        assert_eq!(c.leader().is_some(), !was_synchronized);
+    }
 }
 
 #[test]

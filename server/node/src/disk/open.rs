@@ -172,8 +172,8 @@ pub fn read(
     })
 }
 
-/// Fails if the membership file differs from the tree's config of the same version. A truncated file could make a
-/// member run standalone, and a wrong digit could make it search for its peers forever.
+/// Fails if the membership file has other voters than the tree's config of the same version: a truncated file could make
+/// a member run standalone. The file decides on addresses, but a wrong digit would isolate the server, so they are logged.
 fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenError> {
     // Compare the list as read from the file, not `settings.mode`: a file truncated to one line yields standalone mode.
     let (file, Some(tree)) = (&settings.loaded_membership, recovery.config()) else {
@@ -183,6 +183,18 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     // Skip hand-written member lists. They all have version 0, so the config stored in the data tree may legitimately
     // list different members under that version.
     if version <= 0 || version != tree.version || file.same_members(&tree) {
+        return Ok(());
+    }
+    if file.same_quorums(&tree) {
+        let lines = file.lines();
+        let others: Vec<String> = (tree.lines().into_iter())
+            .filter(|line| !lines.contains(line))
+            .collect();
+        warn!(
+            "this server uses the addresses in its file, although the data has others for the same version {version:x}: \
+             {}. That needs no action if it reaches the other servers",
+            others.join(",")
+        );
         return Ok(());
     }
     let (path, remedy) = match &settings.membership_source {
@@ -216,7 +228,7 @@ fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
     if let Mode::Ensemble { membership, .. } = &settings.mode
         && membership.version == 0
         && settings.reconfig.enabled
-        && let Some(stored) = recovery.config_after(membership, settings.reconfig)
+        && let Some(stored) = recovery.config_after(membership)
         && !stored.same_members(membership)
     {
         let epoch = recovery
@@ -234,7 +246,8 @@ fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
         };
         warn!(
             "the data has a later list of members from a reconfiguration, so a leader needs a quorum of it too: {}. \
-             That needs no action while there is a leader. If most of those servers are lost for good, stop all servers, \
+             A host in the domain `invalid` is not dialed until zoo.cfg lists that server. That needs no action while \
+             there is a leader. If this is a copy, or most of those servers are lost for good, stop all servers, \
              and keep the unlisted ones stopped, or there will be two leaders. Then {remedy} on every listed server, \
              with the highest version that any of them logs. That gives up the writes that they lack",
             stored.lines().join(",")

@@ -139,6 +139,11 @@ impl Router {
                     peers.election.notify(to, &notification);
                 }
             }
+            Output::Probe { sid } => {
+                if let Some(peers) = &self.peers {
+                    peers.election.probe_member(sid);
+                }
+            }
             Output::Configs(configs) => self.reconfigure(*configs),
             Output::QuorumPort { open } => {
                 if let Some(peers) = &mut self.peers {

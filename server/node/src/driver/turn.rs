@@ -277,6 +277,7 @@ impl Core {
                     | Input::Notification { .. }
                     | Input::LearnerConnected { .. }
                     | Input::Transfer { .. }
+                    | Input::Reached { .. }
                     | Input::ReadDone(_)
                     | Input::Leave
                     | Input::Stopping

@@ -2,15 +2,21 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
+use zk_core::status::NO_REACHABLE_SUCCESSOR;
 use zk_core::{Input, Status};
+use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
 use crate::core_handle::CoreHandle;
 
 /// Timeout of the leadership transfer before a leader shuts down.
 const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum time to wait for a successor that a quorum can reach. It covers most of a DNS cache of 30 s, and leaves the
+/// rest of the shutdown within Kubernetes' default grace period.
+const REACHABLE_MAX: Duration = Duration::from_secs(20);
 
 /// Maximum time to wait after a leadership transfer until this server serves clients under the new leader.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
@@ -26,10 +32,7 @@ pub async fn before_stop(core: &CoreHandle) {
     if !core.published().status.followers_are_quorum() {
         return;
     }
-    match core
-        .transfer_leadership(None, SHUTDOWN_TRANSFER_TIMEOUT)
-        .await
-    {
+    match transfer_once_reachable(core).await {
         Ok(to) => info!("stopping: server {to} takes over the leadership"),
         Err(why) => {
             warn!("stopping without a leadership transfer: {why}");
@@ -54,6 +57,20 @@ pub async fn before_stop(core: &CoreHandle) {
         warn!(
             "stopping: it is unknown whether a quorum follows the new leader without this server"
         );
+    }
+}
+
+/// Transfers the leadership. This server keeps leading while a quorum can reach no successor, up to `REACHABLE_MAX`.
+async fn transfer_once_reachable(core: &CoreHandle) -> Result<Sid, String> {
+    let began = Instant::now();
+    loop {
+        let result = core
+            .transfer_leadership(None, SHUTDOWN_TRANSFER_TIMEOUT)
+            .await;
+        match &result {
+            Err(why) if why == NO_REACHABLE_SUCCESSOR && began.elapsed() < REACHABLE_MAX => {}
+            _ => return result,
+        }
     }
 }
 

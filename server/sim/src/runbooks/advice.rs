@@ -1,6 +1,6 @@
 //! Follows the advice in the status of the servers, one command at a time, until they form one ensemble.
 
-use zk_core::{Blocker, Input};
+use zk_core::{Blocker, HistoryState, Input};
 use zk_wire::Sid;
 
 use super::{Administrator, ELECTION_US};
@@ -15,6 +15,8 @@ const ROUNDS_MAX: usize = 16;
 enum Command {
     Start(Vec<u8>),
     AcceptLoss(u8),
+    /// Runs `accept-loss` on all members at once, as a configuration tool does.
+    AcceptLossEverywhere,
     /// Keeps the data of this server: stops the others, moves their data away, and starts them all.
     Keep(u8),
 }
@@ -65,6 +67,9 @@ impl Administrator<'_> {
         match status.blocker {
             Some(Blocker::Conflict { .. }) if sid == wanted => Some(Command::Keep(sid)),
             Some(Blocker::Conflict { .. }) => Some(Command::AcceptLoss(sid)),
+            Some(Blocker::SplitHistory { .. }) if self.percent(30) => {
+                Some(Command::AcceptLossEverywhere)
+            }
             Some(Blocker::SplitHistory { others, .. }) => {
                 self.pick(machines(&others)).map(Command::AcceptLoss)
             }
@@ -103,20 +108,44 @@ impl Administrator<'_> {
                 {
                     self.held.remove(&sid);
                 }
-                let cx = &mut self.world.cx;
-                cx.checks.counts.losses_accepted += 1;
-                if let Some(server) = self.world.servers.get_mut(&sid) {
-                    server.run(cx, |peer, now, out| {
-                        peer.handle(now, Input::AcceptLoss, out)
-                    })?;
-                }
+                self.accept_loss(sid)?;
             }
+            Command::AcceptLossEverywhere => self.accept_loss_everywhere()?,
         }
         Ok(())
     }
 
+    fn accept_loss(&mut self, sid: u8) -> CheckResult {
+        let cx = &mut self.world.cx;
+        cx.checks.counts.losses_accepted += 1;
+        let Some(server) = self.world.servers.get_mut(&sid) else {
+            return Ok(());
+        };
+        server.run(cx, |peer, now, out| {
+            peer.handle(now, Input::AcceptLoss, out)
+        })
+    }
+
+    /// Accepts the loss on each member within a few network delays. Any history may be given up, but not the last.
+    fn accept_loss_everywhere(&mut self) -> CheckResult {
+        for sid in self.members.clone() {
+            self.accept_loss(sid)?;
+            let skew_us = self.world.operation_dice.between(0, 4_000);
+            self.world.run_for(skew_us.saturating_sub(2_000))?;
+        }
+        self.held.clear();
+        self.run_with(Activity::Absent, ELECTION_US)?;
+        let is_whole = |sid: &u8| {
+            let status = self.status(*sid);
+            status.is_some_and(|status| status.history == HistoryState::Whole)
+        };
+        ensure(self.members.iter().any(is_whole), "named loss", || {
+            format!("every history was given up: {}", self.world.describe())
+        })
+    }
+
     /// Checks that the members accept writes, and that each of them has all writes that any of them held.
-    fn check_ensemble(&mut self) -> CheckResult {
+    pub(super) fn check_ensemble(&mut self) -> CheckResult {
         let before = self.world.cx.checks.counts.writes;
         self.run_with(Activity::Writes, ELECTION_US / 2)?;
         ensure(

@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 
 use super::{Administrator, ELECTION_US};
 use crate::invariants::CheckResult;
+use crate::writer::Activity;
 
 impl Administrator<'_> {
     /// Performs a random procedure, and lets some time pass.
     pub(super) fn perform_procedure(&mut self) -> CheckResult {
         let sid = self.pick(self.members.clone()).unwrap_or(1);
-        match self.world.operation_dice.below(7) {
+        match self.world.operation_dice.below(8) {
             0 | 1 => self.wipe()?,
             2 => self.copy_to(sid)?,
             3 => self.rename(sid)?,
             4 => self.join_after_a_trial()?,
             5 => self.resize()?,
+            6 => self.use_each_alone()?,
             _ => {
                 self.note(sid, "stop");
                 self.stop([sid])?;
@@ -96,6 +98,20 @@ impl Administrator<'_> {
         self.let_clients_in(ELECTION_US)?;
         self.stop(tried.clone())?;
         self.change_members(&self.members | &tried)
+    }
+
+    /// Installs each member anew, and lets clients write to it alone, before all of them start as an ensemble.
+    fn use_each_alone(&mut self) -> CheckResult {
+        self.stop(self.machines())?;
+        for sid in self.members.clone() {
+            self.note(sid, "use alone");
+            self.move_data_away(sid);
+            self.start_with(sid, &BTreeSet::new());
+            self.run_with(Activity::Writes, ELECTION_US)?;
+            self.stop([sid])?;
+        }
+        self.start(self.members.clone());
+        Ok(())
     }
 
     /// Changes to any list of members. The added machines keep the data that they have.

@@ -136,7 +136,9 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         // Differs at every start, like a seed taken from the clock.
         seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
         auth: AuthSettings {
-            skip_acl: cx.params.reconfigs || has_sites,
+            skip_acl: cx.params.reconfigs
+                || has_sites
+                || cx.params.operation == Operation::StaleLists,
             ..AuthSettings::default()
         },
         session_modes: SessionModes {

@@ -121,7 +121,7 @@ impl Server {
             (leader, cx.open_quorum_ports.contains(&leader))
         };
         let (me, target) = (Host::Server(self.sid), Host::Server(leader));
-        if is_open && cx.net.reachable(me, target) {
+        if is_open && cx.can_dial(self.sid, leader) {
             process.sockets.dialing.remove(&link);
             let stream = cx.net.connect(me, target);
             cx.accept(leader, stream, me);

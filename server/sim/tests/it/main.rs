@@ -197,6 +197,17 @@ fn advice_leads_to_a_serving_ensemble_after_any_runbook() {
 }
 
 #[test]
+fn interrupted_joins_and_outdated_lists_end_with_one_leader() {
+    for operation in [Operation::Interruptions, Operation::StaleLists] {
+        let counts = check(&RunConfig {
+            operation: Some(operation),
+            ..config(3, 3)
+        });
+        assert!(counts.elections > 1 && counts.writes > 0, "{counts:?}");
+    }
+}
+
+#[test]
 fn full_disks_stop_no_server_and_lose_no_write() {
     let mut counts = Counts::default();
     for seed in 1..=8 {

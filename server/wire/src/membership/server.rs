@@ -124,6 +124,14 @@ impl ServerSpec {
             .collect()
     }
 
+    /// Whether the host is `0.0.0.0` or `::`, with which a server lists itself to listen on all addresses. No other server
+    /// can dial that.
+    #[must_use]
+    pub fn has_wildcard_host(&self) -> bool {
+        let address = self.host.parse::<std::net::IpAddr>();
+        address.is_ok_and(|address| address.is_unspecified())
+    }
+
     /// Returns all addresses of the server's quorum port.
     #[must_use]
     pub fn quorum_addresses(&self) -> Vec<HostPort> {

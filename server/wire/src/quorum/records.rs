@@ -34,6 +34,8 @@ pub struct LearnerInfo {
     pub commits_early: bool,
     /// Whether the learner accepts [`super::SessionPacket::NoRoom`]. Sent as a capability bit.
     pub accepts_no_room: bool,
+    /// Whether the learner supports [`TransferPacket::Probe`], and answers probes. Sent as a capability bit.
+    pub supports_probes: bool,
     /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
     /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
@@ -73,6 +75,7 @@ const COMMITS_EARLY: i32 = 16;
 
 /// Capability bit: the learner accepts [`super::SessionPacket::NoRoom`].
 const ACCEPTS_NO_ROOM: i32 = 32;
+const SUPPORTS_PROBES: i32 = 64;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,6 +95,10 @@ pub enum TransferPacket {
     /// Leader to learner: this session has reconnected to another server. Sent only to earlier Quorate releases, which
     /// announce no [`Instance`].
     Moved(SessionId),
+    /// Leader to follower: test whether a new connection to the given server works.
+    Probe(Sid),
+    /// Follower to leader: a new connection to the given server has worked.
+    Reached(Sid),
 }
 
 impl TransferPacket {
@@ -104,6 +111,8 @@ impl TransferPacket {
             Self::Leaves => (Zxid::ZERO, 5, 0),
             Self::MayLeave => (Zxid::ZERO, 6, 0),
             Self::Moved(session) => (Zxid::ZERO, 7, session.0),
+            Self::Probe(sid) => (Zxid::ZERO, 9, sid.0),
+            Self::Reached(sid) => (Zxid::ZERO, 10, sid.0),
         };
         let mut w = Writer::with_capacity(12);
         w.i32(step);
@@ -121,6 +130,8 @@ impl TransferPacket {
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
             7 => Some(Self::Moved(SessionId(sid.0))),
+            9 => Some(Self::Probe(sid)),
+            10 => Some(Self::Reached(sid)),
             // Subtype 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,
         })
@@ -160,7 +171,8 @@ impl LearnerInfo {
             | bit_if(self.supports_keeper, SUPPORTS_KEEPER)
             | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK)
             | bit_if(self.commits_early, COMMITS_EARLY)
-            | bit_if(self.accepts_no_room, ACCEPTS_NO_ROOM);
+            | bit_if(self.accepts_no_room, ACCEPTS_NO_ROOM)
+            | bit_if(self.supports_probes, SUPPORTS_PROBES);
         if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -208,6 +220,7 @@ impl LearnerInfo {
             supports_lease_link: capabilities & SUPPORTS_LEASE_LINK != 0,
             commits_early: capabilities & COMMITS_EARLY != 0,
             accepts_no_room: capabilities & ACCEPTS_NO_ROOM != 0,
+            supports_probes: capabilities & SUPPORTS_PROBES != 0,
             instance,
         })
     }

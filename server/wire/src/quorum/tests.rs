@@ -26,6 +26,7 @@ const INFO: LearnerInfo = LearnerInfo {
     supports_lease_link: true,
     commits_early: true,
     accepts_no_room: true,
+    supports_probes: true,
     instance: None,
 };
 
@@ -114,6 +115,7 @@ fn quorate_capabilities_are_appended_after_apache_learner_info_fields() {
         supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
+        supports_probes: false,
         instance: None,
     };
     let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
@@ -145,6 +147,7 @@ fn learner_info_with_instance_id_round_trips_and_starts_with_encoding_of_earlier
         supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
+        supports_probes: false,
         instance: None,
     };
     for current_epoch in [None, Some(Epoch(2))] {

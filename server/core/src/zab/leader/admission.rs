@@ -8,7 +8,6 @@
 //! arrived, which proves that both processes are running (a clone).
 
 use zk_wire::quorum::{LearnerInfo, Packet};
-use zk_wire::timeline::{LeaderHistory, Timeline};
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::confirmation::ConfirmedAction;
@@ -16,10 +15,8 @@ use super::link::{Link, LinkState};
 use super::{Leading, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::log::Log;
-use crate::status::{PeerEvent, Phase};
+use crate::status::PeerEvent;
 use crate::time::Now;
-use crate::zab::capabilities::Capabilities;
 
 /// Returns the zxid for a PING that tests whether the process on an older link with the same server id is still
 /// running. The counter identifies the `newer` link. Epoch 0 sets it apart from normal pings, because no leader serves
@@ -90,91 +87,6 @@ impl Leading {
         for id in self.links_where(|_, link| link.state == LinkState::AwaitOlderLink(older)) {
             self.send_leader_info(id, epoch, out);
         }
-    }
-
-    /// Records the lineage of a new learner, and describes this leader's history to it if the epoch is chosen. That
-    /// precedes any rejection, so that a learner of another ensemble can report the real cause.
-    pub(super) fn record_timeline(
-        &mut self,
-        id: LinkId,
-        info: &LearnerInfo,
-        local: &Local,
-        out: &mut Outputs,
-    ) {
-        if let Some(link) = self.links.get_mut(&id) {
-            // The other capabilities apply only once the learner is admitted.
-            link.capabilities.timeline = Capabilities::negotiate(info, false, &local.cfg).timeline;
-            link.lineage = info.instance.and_then(|instance| instance.lineage);
-        }
-        if self.epoch().is_some() {
-            self.send_history(id, &local.log, out);
-        }
-    }
-
-    /// Describes this leader's history to a learner that supports timelines.
-    pub(super) fn send_history(&self, link: LinkId, log: &Log, out: &mut Outputs) {
-        if self
-            .links
-            .get(&link)
-            .is_some_and(|link| link.capabilities.timeline)
-        {
-            let packet = Packet::History(Box::new(LeaderHistory {
-                timeline: self.timeline.clone(),
-                last: log.last(),
-                is_elected: self.phase() != Phase::Discovery,
-            }));
-            out.push(Output::ToLink { link, packet });
-        }
-    }
-
-    /// Confirms the lineage as soon as a quorum has stored it, if the quorum that elected this leader included servers
-    /// without timelines. `joined` is the learner that has just been synchronized, if any.
-    pub(super) fn confirm_lineage(
-        &mut self,
-        joined: Option<LinkId>,
-        local: &mut Local,
-        out: &mut Outputs,
-    ) {
-        let mut learners =
-            self.links_where(|_, link| link.capabilities.timeline && link.is_serving());
-        let sids = learners.iter().filter_map(|id| self.links.get(id)?.sid);
-        let Some(lineage) = self
-            .timeline
-            .lineage
-            .as_mut()
-            .filter(|_| self.confirms_late)
-        else {
-            return;
-        };
-        if lineage.confirmed.is_some() {
-            // This learner may have received the timeline just before the confirmation.
-            learners.retain(|id| Some(*id) == joined);
-        } else if local.ensemble.is_quorum(sids.chain([self.me])) {
-            lineage.confirmed = Some(self.timeline.epoch);
-            local.store_timeline(self.timeline.clone(), out);
-        } else {
-            return;
-        }
-        for id in learners {
-            self.send_history(id, &local.log, out);
-        }
-    }
-
-    /// Builds the timeline for `epoch` from this server's own, and from the lineages of the connected voters.
-    pub(super) fn choose_timeline(&self, epoch: Epoch, local: &Local) -> Timeline {
-        let voters = || {
-            self.links.values().filter(|link| {
-                link.capabilities.timeline
-                    && link.sid.is_some_and(|sid| local.ensemble.is_voter(sid))
-            })
-        };
-        let inherited = voters()
-            .filter_map(|link| link.lineage)
-            .find(|claim| claim.is_final);
-        let confirms = local
-            .ensemble
-            .is_quorum(voters().filter_map(|link| link.sid).chain([self.me]));
-        local.next_timeline(epoch, inherited.map(|claim| claim.id), confirms)
     }
 
     /// Whether the learner's current epoch is later than this leader's. A quorum must have accepted that epoch, so

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use zk_wire::membership::ServerSpec;
 use zk_wire::quorum::{LearnerInfo, Packet, SessionPacket};
 use zk_wire::{Epoch, Sid, Zxid};
 
@@ -157,10 +158,6 @@ impl Leading {
         let epoch = *epoch;
 
         self.timeline = self.choose_timeline(epoch, local);
-        self.confirms_late = self
-            .timeline
-            .lineage
-            .is_some_and(|lineage| lineage.confirmed.is_none());
         let expected = Some(self.timeline.clone());
         local.accept_epoch(epoch, expected, Some(OnDurable::EpochPromised), out);
         let waiting: Vec<LinkId> = self
@@ -245,11 +242,13 @@ impl Leading {
     }
 
     /// Gives the initial config, which has version 0, a version from `epoch` if `versions_initial_config` is set. That
-    /// config then takes precedence over the config file of any joining server (ZOOKEEPER-1783).
+    /// config then takes precedence over the config file of any joining server (ZOOKEEPER-1783). A list in which this
+    /// server has a wildcard host keeps version 0, because the followers would dial that.
     fn version_initial_config(&self, epoch: Epoch, local: &mut Local, out: &mut Outputs) {
         let known = local.ensemble.committed();
         let established = known.version != 0 || local.ensemble.proposed().is_some();
-        if local.cfg.reconfig.versions_initial_config && !established {
+        let is_dialable = !known.servers.values().any(ServerSpec::has_wildcard_host);
+        if local.cfg.reconfig.versions_initial_config && !established && is_dialable {
             let mut first = known.clone();
             first.version = Zxid::new(epoch, 0).to_wire();
             local.set_proposed_config(first, out);

@@ -16,7 +16,7 @@ impl Leading {
         if let Some(broadcast) = self.stage.broadcast() {
             broadcast.check_invariants(local);
         } else {
-            assert!(self.transfer.is_none(), "a candidate transfers leadership");
+            assert!(!self.is_transferring(), "a candidate transfers leadership");
             let (_, last) = self.history_at_start;
             assert_eq!(last, local.log.last(), "a candidate's history has changed");
         }
@@ -24,6 +24,10 @@ impl Leading {
             let accepted = local.epochs.accepted();
             assert_eq!(epoch, accepted, "a leader has promised another epoch");
         }
+        assert!(
+            self.search.is_none() || self.transfer.is_none(),
+            "a successor is sought during a transfer"
+        );
         self.check_links();
     }
 

@@ -68,6 +68,8 @@ pub(crate) struct Link {
     pub(crate) instance: Option<u64>,
     pub(crate) capabilities: Capabilities,
     pub(crate) lineage: Option<LineageClaim>,
+    /// Whether the leader's timeline has changed since it was sent on this link.
+    pub(crate) has_outdated_timeline: bool,
     /// Whether the learner is a follower that may have lost data.
     pub(crate) may_have_lost_data: bool,
     /// Whether the learner identified itself before the leader chose its epoch.
@@ -114,6 +116,7 @@ impl Link {
             instance: None,
             capabilities: Capabilities::default(),
             lineage: None,
+            has_outdated_timeline: false,
             may_have_lost_data: false,
             precedes_epoch: false,
             moves_since: None,

@@ -1,9 +1,11 @@
 //! Steps down a leader that has failed or whose disk is too slow, so that another server can lead.
 
+use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
 use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
+use crate::ensemble::Ensemble;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::status::{ElectionCause, PeerEvent};
@@ -64,6 +66,14 @@ impl Leading {
         Err(fail(why, local, out))
     }
 
+    /// Whether the voter `sid` has left the synchronization, and the remaining voters are no quorum. It cannot return,
+    /// because it joins only a leader that a quorum follows.
+    pub(crate) fn is_stranded_without(&self, sid: Sid, ensemble: &Ensemble) -> bool {
+        matches!(self.stage, Stage::Synchronization { .. })
+            && self.disconnected.contains_key(&sid)
+            && !ensemble.is_quorum(self.followers(|_| true).chain([self.me]))
+    }
+
     /// Steps down if the leader's slow disk blocks the ensemble, and a quorum of followers has long been ahead of it.
     /// Tries a leadership transfer once, and otherwise ends the role immediately.
     pub(super) fn check_disk(
@@ -85,7 +95,7 @@ impl Leading {
             .is_some_and(|at| at.plus(lead_ms) <= now.mono);
         // The followers commit without an established leader's disk, until its backlog stops the proposals.
         let blocks = self.stage.broadcast().is_none() || Self::is_disk_backlog_full(local);
-        if self.transfer.is_some() || !is_far_behind || !blocks {
+        if self.is_transferring() || !is_far_behind || !blocks {
             return Ok(());
         }
         if !std::mem::replace(&mut self.is_stepping_down, true) {
@@ -97,7 +107,7 @@ impl Leading {
                 .begin_transfer(None, cause, timeout_ms, local, now)
                 .is_ok()
             {
-                return self.continue_transfer(local, out);
+                return self.start_transfer(local, now, out);
             }
         }
         Err(fail("its disk is too slow".into(), local, out))

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! leader                                   successor             other learners that support it
+//!   | finds a successor that a quorum can reach (`successor.rs`)
 //!   | stops proposing, queues new requests
 //!   | waits until all is committed and durable on the successor
 //!   |-- OFFER last zxid ------------------->|
@@ -20,6 +21,7 @@
 use zk_wire::quorum::{Packet, TransferPacket as Step};
 use zk_wire::{Sid, Zxid};
 
+use super::successor::SuccessorSearch;
 use super::{Leading, RoleOver, Stage};
 use crate::election::{ElectionMemory, Successor};
 use crate::ensemble::Ensemble;
@@ -72,6 +74,15 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
+    pub(super) fn new(to: Sid, cause: ElectionCause, deadline: Mono) -> Self {
+        Self {
+            to,
+            cause,
+            deadline,
+            progress: Progress::Draining,
+        }
+    }
+
     pub(super) fn deadline(&self) -> Mono {
         self.deadline
     }
@@ -79,7 +90,7 @@ impl Transfer {
 
 impl Leading {
     /// Begins a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. The caller
-    /// must then call [`Self::continue_transfer`], which may end the role at once.
+    /// must then call [`Self::start_transfer`], which may end the role at once.
     pub(crate) fn begin_transfer(
         &mut self,
         to: Option<Sid>,
@@ -88,58 +99,54 @@ impl Leading {
         local: &Local,
         now: Now,
     ) -> Result<(), TransferRefusal> {
-        let b = self
-            .stage
-            .broadcast()
-            .ok_or(TransferRefusal::NotEstablished)?;
+        if self.stage.broadcast().is_none() {
+            return Err(TransferRefusal::NotEstablished);
+        }
         if self.standalone {
             return Err(TransferRefusal::Standalone);
         }
         if !local.cfg.transfer {
             return Err(TransferRefusal::Disabled);
         }
-        if self.transfer.is_some() {
+        if self.is_transferring() {
             return Err(TransferRefusal::InProgress);
         }
-        let fit = |sid: Sid| {
-            let serves = |link: &&super::Link| {
-                link.sid == Some(sid) && !link.observer && link.is_responsive()
-            };
-            local.ensemble.is_voter(sid) && self.links.values().any(|link| serves(&link))
+        let best = match to {
+            Some(sid) if sid == self.me => sid,
+            _ => *(self.candidates(to, local).first()).ok_or(to.map_or(
+                TransferRefusal::NoSuccessor,
+                TransferRefusal::UnfitSuccessor,
+            ))?,
         };
-        let to = match to {
-            Some(sid) if sid == self.me || fit(sid) => sid,
-            Some(sid) => return Err(TransferRefusal::UnfitSuccessor(sid)),
-            None => {
-                let best = self
-                    .links
-                    .values()
-                    .filter(|link| link.sid.is_some_and(fit))
-                    // Prefer followers that support transfers, then the highest acknowledged zxid.
-                    .map(|link| {
-                        (
-                            link.capabilities.transfer,
-                            link.sid.map(|sid| b.acked_by(sid)),
-                            link.sid,
-                        )
-                    })
-                    .max();
-                best.and_then(|(_, _, sid)| sid)
-                    .ok_or(TransferRefusal::NoSuccessor)?
-            }
-        };
-        self.transfer = Some(Transfer {
-            to,
-            cause,
-            deadline: now.mono.plus(timeout_ms),
-            progress: Progress::Draining,
-        });
+        // A quorum already reaches this server. A leader with wrong data must stop proposing, wherever the role goes.
+        if best == self.me || local.integrity.is_outvoted() {
+            self.transfer = Some(Transfer::new(best, cause, now.mono.plus(timeout_ms)));
+        } else {
+            self.search = Some(SuccessorSearch::new(to, cause, timeout_ms, now.mono));
+        }
         Ok(())
+    }
+
+    /// Takes the first step of the transfer that has just begun.
+    pub(crate) fn start_transfer(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        match self.search.is_some() {
+            true => self.continue_search(local, now, out),
+            false => self.continue_transfer(local, out),
+        }
+    }
+
+    pub(super) fn is_transferring(&self) -> bool {
+        self.search.is_some() || self.transfer.is_some()
     }
 
     /// Advances a leadership transfer: once all proposals are committed and the successor has them, offers it the
     /// leadership.
-    pub(crate) fn continue_transfer(
+    pub(super) fn continue_transfer(
         &mut self,
         local: &mut Local,
         out: &mut Outputs,
@@ -217,7 +224,12 @@ impl Leading {
                 self.permit_shutdowns(&local.ensemble, out);
                 Ok(())
             }
-            Step::Accepted
+            Step::Reached(candidate) => match self.links.get(&id).and_then(|link| link.sid) {
+                Some(from) => self.reached(from, candidate, local, now, out),
+                None => Ok(()),
+            },
+            Step::Probe(_)
+            | Step::Accepted
             | Step::Refused
             | Step::Offer(_)
             | Step::Follow(_)
@@ -325,7 +337,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        if zxid.counter() < local.cfg.roll_over_at || self.standalone || self.transfer.is_some() {
+        if zxid.counter() < local.cfg.roll_over_at || self.standalone || self.is_transferring() {
             return Ok(());
         }
         let timeout_ms = local.ticks(local.cfg.sync_limit);

@@ -25,7 +25,7 @@ use crate::time::Now;
 pub(super) struct Witnesses {
     /// The servers that may have lost data.
     others: BTreeSet<Sid>,
-    /// The voters that the previous leader did not have.
+    /// The added voters that no earlier leader has synchronized.
     new_voters: BTreeSet<Sid>,
 }
 

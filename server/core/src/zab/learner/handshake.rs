@@ -38,6 +38,7 @@ impl Learner {
             supports_heartbeats: local.awake.has_heartbeats(),
             supports_keeper: local.cfg.keeper.is_some(),
             supports_lease_link: !local.cfg.like_apache,
+            supports_probes: !local.cfg.like_apache,
             commits_early: self.wants_early_commits(local),
             // An observer master also forwards the writes of Apache observers, which wait for a transaction.
             accepts_no_room: !local.cfg.like_apache && !local.cfg.observer_masters,
@@ -324,6 +325,7 @@ impl Learner {
         if let Some(config) = incoming.config.take() {
             complete_config(config, designated, local, now, out)?;
         }
+        local.update_config_node(now);
         local.election.record_epoch(epoch);
         while let Some(entry) = incoming.staged.pop_front() {
             self.log_proposal(entry, local, out)?;

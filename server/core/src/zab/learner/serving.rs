@@ -194,6 +194,10 @@ impl Learner {
             TransferPacket::Follow(leader) if local.ensemble.is_voter(leader) => {
                 (leader, format!("leadership transferred to server {leader}"))
             }
+            TransferPacket::Probe(sid) => {
+                out.push(Output::Probe { sid });
+                return Ok(());
+            }
             TransferPacket::MayLeave => {
                 out.push(Output::Event(PeerEvent::MayLeave));
                 return Ok(());
@@ -202,6 +206,7 @@ impl Learner {
             | TransferPacket::Accepted
             | TransferPacket::Refused
             | TransferPacket::Leaves
+            | TransferPacket::Reached(_)
             | TransferPacket::Moved(_) => {
                 return Ok(());
             }
@@ -213,6 +218,17 @@ impl Learner {
         };
         local.election.transfer(Successor::Direct { leader, cause });
         Err(RoleOver(why))
+    }
+
+    /// Tells the leader that this server can reach `sid`, a possible successor.
+    pub(crate) fn report_reached(&self, sid: Sid, out: &mut Outputs) {
+        if matches!(self.stage, Stage::Serving) {
+            let packet = Packet::Transfer(TransferPacket::Reached(sid));
+            out.push(Output::ToLink {
+                link: self.link,
+                packet,
+            });
+        }
     }
 
     /// Reports a pending digest mismatch to the leader, at most once per `syncLimit` ticks.

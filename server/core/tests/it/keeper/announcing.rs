@@ -109,15 +109,33 @@ fn voter_without_extensions_closes_only_connections_that_rely_on_keeper_writes()
 }
 
 #[test]
-fn keeper_write_support_is_unconfirmed_after_a_full_restart_until_every_voter_has_joined() {
-    let mut c = ensemble(THREE, defaults);
-    (1..=3).for_each(|sid| c.kill(sid));
+fn keeper_write_support_is_unconfirmed_until_every_voter_has_joined_once() {
+    let mut c = Cluster::new(THREE);
+    c.keeper = vec![1, 2, 3];
     (1..=2).for_each(|sid| c.start(sid));
-    c.run(3000);
+    c.run(5000);
     check(&c, &[1, 2], KeeperWrites::Unconfirmed(Sid(3)));
     c.start(3);
     c.run(1000);
     check(&c, &[1, 2, 3], KeeperWrites::Announced);
+}
+
+#[test]
+fn absent_voter_keeps_its_last_support_when_the_others_restart() {
+    for (is_enabled, expected) in [
+        (true, KeeperWrites::Announced),
+        (false, KeeperWrites::Unconfirmed(Sid(1))),
+    ] {
+        for restarted in [&[3][..], &[2, 3]] {
+            let mut c = ensemble(THREE, defaults);
+            restart(&mut c, 1, is_enabled);
+            c.kill(1);
+            restarted.iter().for_each(|sid| c.kill(*sid));
+            restarted.iter().for_each(|sid| c.start(*sid));
+            c.run(3000);
+            check(&c, &[2, 3], expected);
+        }
+    }
 }
 
 #[test]

@@ -98,7 +98,8 @@ pub(super) fn open(
         let port = factory.leader_port("observerMasterPort", pause, &addresses);
         (number, leader.sibling(port))
     });
-    let listen_all = settings.quorum_listen_all;
+    // A server that lists itself with a wildcard host keeps its listeners when a config gives it its real one.
+    let listen_all = settings.quorum_listen_all || line.has_wildcard_host();
     let election_bind = members::bind_addresses(&line.election_addresses(), listen_all);
     let ports = PeerPorts {
         sid,

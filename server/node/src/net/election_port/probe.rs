@@ -2,23 +2,28 @@
 //!
 //! Both tests pass through TLS and SASL like a real connection, and use an id that no server has.
 //!
-//! - A server of a site answers the id [`PROBE_SID`] with a token that identifies its process, and closes the
+//! - A Quorate server answers the id [`PROBE_SID`] with a token that identifies its process, and closes the
 //!   connection.
 //! - Any other server dials back if the caller's id is lower than its own. That connection carries the server's real
 //!   id, so the acceptor intercepts it before it can replace the real one. If a real connection arrives first and is
 //!   intercepted instead, its server dials again when it has a vote to send.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_process::nonce;
 use quorate_tls::PeerStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
+use zk_core::Input;
 use zk_wire::Sid;
 use zk_wire::election::InitialMessage;
+use zk_wire::membership::HostPort;
 
 use super::ElectionPort;
+use crate::net::connect;
+use crate::net::messages::PeerMessage;
 
 /// The id in the initial message of a connection that asks for the acceptor's token.
 pub(super) const PROBE_SID: Sid = Sid(i64::MIN + 1);
@@ -71,11 +76,43 @@ impl ElectionPort {
         &self.probes.token
     }
 
+    /// Tells the core if a new connection to the member `sid` is answered within `cnxTimeout`.
+    pub fn probe_member(self: &Arc<Self>, sid: Sid) {
+        let member = self.lock_peers().members.get(&sid).cloned();
+        for target in member.iter().flat_map(|link| link.configured.clone()) {
+            let port = self.clone();
+            self.runtime.spawn(async move {
+                let attempt = timeout(port.connect_timeout, port.token_at(&target)).await;
+                let reached = PeerMessage::Input(Input::Reached { sid });
+                let outcome = match attempt.unwrap_or_else(|_| Err("no answer in time".into())) {
+                    Ok(_) => port.to_core.send(reached).await.map_err(|e| e.to_string()),
+                    Err(why) => Err(why),
+                };
+                if let Err(why) = outcome {
+                    tracing::debug!("probe of server {sid} at {target}: {why}");
+                }
+            });
+        }
+    }
+
+    async fn token_at(&self, target: &HostPort) -> Result<Vec<u8>, String> {
+        let stream = connect::member(target, self.connect_timeout).await;
+        self.read_token(stream.map_err(|e| e.to_string())?, &target.host)
+            .await
+    }
+
     /// Checks that `stream`, a connection to `host`, ends at the process with `token`. The caller limits the time.
     ///
     /// # Errors
     /// Fails if TLS or SASL fail, or if the other side does not send the token.
     pub async fn probe(&self, stream: TcpStream, host: &str, token: &str) -> Result<(), String> {
+        match self.read_token(stream, host).await? == token.as_bytes() {
+            true => Ok(()),
+            false => Err("another process answers at this address".into()),
+        }
+    }
+
+    async fn read_token(&self, stream: TcpStream, host: &str) -> Result<Vec<u8>, String> {
         // Advertise no usable address, so that a server that does not know probes cannot dial back.
         let hello = InitialMessage {
             sid: PROBE_SID,
@@ -87,10 +124,7 @@ impl ElectionPort {
         read.map_err(|e| {
             format!("the connection was accepted, but ended without an answer ({e})")
         })?;
-        match answer == token.as_bytes() {
-            true => Ok(()),
-            false => Err("another process answers at this address".into()),
-        }
+        Ok(answer)
     }
 
     /// Asks the server at the end of `stream`, a connection to `host`, to dial this server's advertised address. The
