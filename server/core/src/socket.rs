@@ -14,7 +14,8 @@ use crate::reply_frame::{ReplyFrame, SHARED_MIN_BYTES, SharedValue};
 pub const CREDIT_BYTES: u64 = 32 << 10;
 
 /// The memory of a request besides its body, and of a reference to a shared value.
-pub const ENTRY_BYTES: u64 = 512;
+pub const ENTRY_LEN: usize = 512;
+pub(crate) const ENTRY_BYTES: u64 = ENTRY_LEN as u64;
 
 /// The progress of an upload after which a shell reports [`SocketEvent::Receiving`].
 pub const PROGRESS_BYTES: usize = 32 << 10;

@@ -15,7 +15,7 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 
 use crate::context::Context;
 use crate::limits::TXN_BYTES;
-use crate::seed::Operation;
+use crate::seed::{Operation, Parameters};
 
 const COMMITTED_FILE: &str = "/conf/members";
 const PROPOSED_FILE: &str = "/conf/members.next";
@@ -90,6 +90,10 @@ fn membership(cx: &Context, sid: u8) -> Membership {
     }
 }
 
+fn reconfigures(params: &Parameters) -> bool {
+    params.reconfigs || matches!(params.operation, Operation::Sites | Operation::StaleLists)
+}
+
 fn client_limits(cx: &Context) -> ClientLimits {
     ClientLimits {
         disk_backlog_bytes: cx.params.disk_backlog_bytes,
@@ -136,9 +140,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         // Differs at every start, like a seed taken from the clock.
         seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
         auth: AuthSettings {
-            skip_acl: cx.params.reconfigs
-                || has_sites
-                || cx.params.operation == Operation::StaleLists,
+            skip_acl: reconfigures(&cx.params),
             ..AuthSettings::default()
         },
         session_modes: SessionModes {

@@ -39,6 +39,10 @@ impl Leading {
         local: &mut Local,
         out: &mut Outputs,
     ) {
+        assert!(
+            self.has_passed_discovery(),
+            "a learner is synchronized before a quorum has accepted the epoch"
+        );
         let plan = self.plan(id, last_zxid, local);
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -182,10 +186,6 @@ impl Leading {
         out: &mut Outputs,
     ) {
         let Some(epoch) = self.epoch() else { return };
-        assert!(
-            self.has_passed_discovery(),
-            "a learner is synchronized before a quorum has accepted epoch {epoch}"
-        );
         if plan == SyncPlan::Snap && self.await_snapshot_slot(id, last_zxid, local) {
             return;
         }

@@ -17,7 +17,7 @@ const PIECES_AHEAD: usize = 4;
 const SLICES_MAX: usize = 16;
 
 /// The memory that a reply needs besides a value that it shares with the tree.
-pub(super) const REFERENCE_BYTES: usize = zk_core::socket::ENTRY_BYTES as usize;
+pub(super) const REFERENCE_BYTES: usize = zk_core::socket::ENTRY_LEN;
 
 /// The effect of one write.
 #[derive(Debug, Default, Clone, Copy)]
