@@ -1,13 +1,13 @@
 //! Regression tests for bugs that the simulator found, with each fault injected at the exact step that triggers the
 //! bug.
 
-use zk_core::{HistoryState, Input};
-use zk_wire::Sid;
+use zk_core::{HistoryState, Input, PeerEvent};
 use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
+use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::cluster::Cluster;
-use crate::helpers::{THREE, create, exists};
+use crate::helpers::{THREE, create, exists, three, write};
 
 /// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
@@ -149,4 +149,32 @@ fn server_wiped_right_after_winning_an_election_does_not_become_leader() {
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, exists("/a", false));
     assert_eq!(c.headers(conn), [(1, 0)]);
+}
+
+#[test]
+fn successor_counts_a_follower_whose_snapshot_is_from_an_epoch_without_transactions() {
+    let mut c = three();
+    c.kill(1);
+    write(&mut c, 3, "/a");
+    (2..=3).for_each(|sid| c.kill(sid));
+    c.put_disk(3, c.disk(3).compacted());
+    (2..=3).for_each(|sid| c.start(sid));
+    c.run(500);
+    c.start(1);
+    c.run(100);
+    assert_eq!(c.status(1).zxid_logged, Zxid::new(Epoch(2), 0));
+    c.events.clear();
+    c.transfer(3, Some(2));
+    c.run(100);
+    let is_rejected = |(_, event): &(i64, PeerEvent)| {
+        matches!(
+            event,
+            PeerEvent::RoleLost {
+                is_planned: false,
+                ..
+            }
+        )
+    };
+    assert!(!c.events.iter().any(is_rejected), "{:?}", c.events);
+    assert!(c.status(1).serving && c.leader() == Some(2));
 }

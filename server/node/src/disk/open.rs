@@ -172,7 +172,7 @@ pub fn read(
     })
 }
 
-/// Fails if the membership file has other voters than the tree's config of the same version: a truncated file could make
+/// Fails if the membership file has other ids or roles than the tree's config of the same version: a truncated file could make
 /// a member run standalone. The file decides on addresses, but a wrong digit would isolate the server, so they are logged.
 fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenError> {
     // Compare the list as read from the file, not `settings.mode`: a file truncated to one line yields standalone mode.
@@ -185,7 +185,7 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     if version <= 0 || version != tree.version || file.same_members(&tree) {
         return Ok(());
     }
-    if file.same_quorums(&tree) {
+    if file.same_quorums(&tree) && file.servers.keys().eq(tree.servers.keys()) {
         let lines = file.lines();
         let others: Vec<String> = (tree.lines().into_iter())
             .filter(|line| !lines.contains(line))

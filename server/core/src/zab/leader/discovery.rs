@@ -218,7 +218,10 @@ impl Leading {
             return Ok(());
         };
         if let Some(theirs) = current_epoch {
-            let is_ahead = (theirs, last_zxid) > self.history_at_start;
+            // A snapshot from an epoch without transactions has that epoch's first zxid, but only its initial history.
+            let has_txns = last_zxid != Zxid::new(theirs, 0);
+            let end = if has_txns { last_zxid } else { Zxid::ZERO };
+            let is_ahead = (theirs, end) > self.history_at_start;
             if is_ahead && !acks.record_newer(sid, &local.ensemble) {
                 return Err(format!(
                     "its transactions (epoch {theirs}, {last_zxid}) are newer than this server's {:?}",
