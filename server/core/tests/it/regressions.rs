@@ -1,7 +1,7 @@
 //! Regression tests for bugs that the simulator found, with each fault injected at the exact step that triggers the
 //! bug.
 
-use zk_core::{HistoryState, Input, PeerEvent};
+use zk_core::{ElectionCause, HistoryState, Input};
 use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Sid, Zxid};
@@ -163,18 +163,14 @@ fn successor_counts_a_follower_whose_snapshot_is_from_an_epoch_without_transacti
     c.start(1);
     c.run(100);
     assert_eq!(c.status(1).zxid_logged, Zxid::new(Epoch(2), 0));
-    c.events.clear();
-    c.transfer(3, Some(2));
-    c.run(100);
-    let is_rejected = |(_, event): &(i64, PeerEvent)| {
-        matches!(
-            event,
-            PeerEvent::RoleLost {
-                is_planned: false,
-                ..
-            }
-        )
+    let transfer = Input::Transfer {
+        to: Some(Sid(2)),
+        timeout_ms: 1000,
+        cause: ElectionCause::Transfer,
     };
-    assert!(!c.events.iter().any(is_rejected), "{:?}", c.events);
+    c.deliver((Sid(3), transfer));
+    c.run_until(|c| c.status(1).leader == Some(Sid(2)));
+    c.kill(3);
+    c.run(100);
     assert!(c.status(1).serving && c.leader() == Some(2));
 }

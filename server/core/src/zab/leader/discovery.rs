@@ -218,10 +218,9 @@ impl Leading {
             return Ok(());
         };
         if let Some(theirs) = current_epoch {
-            // A snapshot from an epoch without transactions has that epoch's first zxid, but only its initial history.
-            let has_txns = last_zxid != Zxid::new(theirs, 0);
-            let end = if has_txns { last_zxid } else { Zxid::ZERO };
-            let is_ahead = (theirs, end) > self.history_at_start;
+            // A zxid with counter 0 is no transaction: the learner has only the initial history of its current epoch.
+            let end = Some(last_zxid).filter(|zxid| zxid.counter() > 0);
+            let is_ahead = (theirs, end.unwrap_or_default()) > self.history_at_start;
             if is_ahead && !acks.record_newer(sid, &local.ensemble) {
                 return Err(format!(
                     "its transactions (epoch {theirs}, {last_zxid}) are newer than this server's {:?}",
