@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sha2::{Digest, Sha256};
 use zk_wire::client::{ConnectRequest, OpCode, Request, RequestHeader};
 use zk_wire::election::Notification;
 use zk_wire::quorum::Packet;
@@ -441,6 +442,8 @@ pub enum Output {
     Probe {
         /// The server to connect to.
         sid: Sid,
+        /// The [`probe_answer`] of its process. Another process may have taken over its old address.
+        answer: u64,
     },
     /// Connect to the quorum port of `leader`, retrying for up to `timeout_ms`. Completed by `LeaderConnected` or
     /// `LinkClosed`.
@@ -586,3 +589,11 @@ impl From<&'static str> for CloseCause {
 
 /// Outputs of one or more inputs, in order.
 pub type Outputs = Vec<Output>;
+
+/// Returns the value with which the process that has this `PeerConfig::seed` answers a probe. It does not reveal the seed.
+#[must_use]
+pub fn probe_answer(seed: u64) -> u64 {
+    let hash = Sha256::digest(seed.to_be_bytes());
+    let bytes = hash.iter().take(8);
+    bytes.fold(0, |answer, byte| answer << 8 | u64::from(*byte))
+}

@@ -21,8 +21,8 @@ pub use event::{
 };
 
 /// The reason of [`PeerEvent::TransferRefused`] if a quorum can reach no successor. A later request may succeed.
-pub const NO_REACHABLE_SUCCESSOR: &str = "a quorum cannot connect to the election port of any successor; after a \
-     restart, its name may still resolve to an old address";
+pub const NO_REACHABLE_SUCCESSOR: &str = "no quorum has connected to a successor in time; a voter may be slow, or a name may still resolve to \
+     an old address";
 
 /// The Zab phase that a server is in (Apache's `QuorumPeer.ZabState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

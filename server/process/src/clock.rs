@@ -51,14 +51,20 @@ impl ClockReading {
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     start_ns: u64,
+    seed: u64,
 }
 
 impl Clock {
     /// Creates a clock whose monotonic time starts at zero now.
     #[must_use]
     pub fn start() -> Self {
+        let wall = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let mix = u64::try_from(wall.as_nanos() & u128::from(u64::MAX)).unwrap_or(1);
         Self {
             start_ns: monotonic_ns(),
+            seed: mix ^ (u64::from(std::process::id()) << 40),
         }
     }
 
@@ -116,13 +122,9 @@ impl Clock {
         now.wall_ms.saturating_add(ahead)
     }
 
-    /// Returns a seed for jitter and session ids. It mixes the time and the process id, so it differs between starts.
+    /// Returns this run's seed for jitter and ids. It mixes the start time and the process id, so it differs between starts.
     #[must_use]
     pub fn seed(self) -> u64 {
-        let wall = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        let mix = u64::try_from(wall.as_nanos() & u128::from(u64::MAX)).unwrap_or(1);
-        mix ^ (u64::from(std::process::id()) << 40)
+        self.seed
     }
 }

@@ -91,7 +91,7 @@ impl Process {
                         cx.observer_masters.remove(&sid);
                     }
                 }
-                Output::Probe { sid: other } => {
+                Output::Probe { sid: other, .. } => {
                     let other = u8::try_from(other.0).unwrap_or(0);
                     trace(cx, "probe", sid, &[other], || format!("of {other}"));
                     let is_dropped = cx.drops_traffic(Port::Election, sid, other)

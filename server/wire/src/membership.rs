@@ -186,13 +186,14 @@ impl Membership {
     /// Whether both configs have the same members, addresses, roles, groups and weights, ignoring the version.
     #[must_use]
     pub fn same_members(&self, other: &Self) -> bool {
-        self.servers == other.servers && self.same_quorums(other)
+        self.servers == other.servers && self.same_roles(other)
     }
 
-    /// Whether both configs have the same voter ids, groups and weights.
+    /// Whether both configs have the same ids, roles, groups and weights, at any addresses.
     #[must_use]
-    pub fn same_quorums(&self, other: &Self) -> bool {
-        self.voters().eq(other.voters())
+    pub fn same_roles(&self, other: &Self) -> bool {
+        self.servers.keys().eq(other.servers.keys())
+            && self.voters().eq(other.voters())
             && self.groups == other.groups
             && self
                 .groups

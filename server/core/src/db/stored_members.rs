@@ -6,6 +6,9 @@
 //! - The data says who votes. A leader needs a quorum of those ids too, until a person forces a config.
 //! - The list says where to dial. An address from the data is used only if the list confirms one and contradicts none,
 //!   so a copy never reaches its original.
+//!
+//! A member for which that leaves no address gets a placeholder, until a later list or another member's vote supplies one.
+//! A placeholder never replaces an address, and is neither written to the server's files nor proposed by a reconfiguration.
 
 use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::timeline::Timeline;
@@ -25,47 +28,58 @@ pub(crate) fn config_after(
     }
     let version = Zxid::from_wire(stored.version);
     let is_reconfiguration = version.counter() > 0 && !timeline.was_forced_after(version);
-    is_reconfiguration.then(|| combine(listed, stored))?
+    is_reconfiguration.then(|| combine(listed, stored))
 }
 
-/// Gives the members of `stored` the addresses of `listed`. Returns `None` if `listed` can apply alone.
-fn combine(listed: &Membership, mut stored: Membership) -> Option<Membership> {
+/// The domain of placeholders, which never resolves (RFC 6761).
+const PLACEHOLDER_DOMAIN: &str = ".invalid";
+
+fn is_placeholder(sid: Sid, line: &ServerSpec) -> bool {
+    let name = line.host.strip_suffix(PLACEHOLDER_DOMAIN);
+    name.is_some_and(|name| name == format!("server-{sid}"))
+}
+
+/// Whether other servers can dial the member `sid` at the address in `line`.
+pub(crate) fn is_dialable(sid: Sid, line: &ServerSpec) -> bool {
+    !line.has_wildcard_host() && !is_placeholder(sid, line)
+}
+
+/// Returns a member of `config` whose address is unknown, if any.
+pub(crate) fn member_without_address(config: &Membership) -> Option<Sid> {
+    let mut servers = config.servers.iter();
+    servers.find_map(|(sid, line)| is_placeholder(*sid, line).then_some(*sid))
+}
+
+/// Gives the members of `stored` the addresses of `listed`.
+fn combine(listed: &Membership, mut stored: Membership) -> Membership {
     let has_same_address = |(sid, own): (&Sid, &ServerSpec)| {
         let other = stored.servers.get(sid)?;
-        let is_dialable = !own.has_wildcard_host() && !other.has_wildcard_host();
-        is_dialable.then(|| own.quorum_addresses() == other.quorum_addresses())
+        (is_dialable(*sid, own) && is_dialable(*sid, other))
+            .then(|| own.quorum_addresses() == other.quorum_addresses())
     };
-    if listed.servers.iter().filter_map(has_same_address).min() == Some(true) {
-        return Some(with_known_hosts(stored, listed));
+    if listed.servers.iter().filter_map(has_same_address).min() != Some(true) {
+        for (sid, line) in &mut stored.servers {
+            line.host = format!("server-{sid}{PLACEHOLDER_DOMAIN}");
+            (line.extra_addresses, line.client) = (Vec::new(), None);
+        }
     }
-    if stored.same_quorums(listed) {
-        return None;
-    }
-    for (sid, line) in &mut stored.servers {
-        let own = listed.servers.get(sid).cloned();
-        *line = ServerSpec {
-            role: line.role,
-            ..own.unwrap_or_else(|| without_address(*sid, line))
-        };
-    }
-    Some(stored)
+    with_known_addresses(stored, listed)
 }
 
-/// Returns the line of a member that cannot be dialed: the domain `invalid` never resolves (RFC 6761).
-fn without_address(sid: Sid, line: &ServerSpec) -> ServerSpec {
-    ServerSpec {
-        host: format!("server-{sid}.invalid"),
-        extra_addresses: Vec::new(),
-        client: None,
-        ..*line
-    }
-}
-
-/// Replaces each wildcard host of `config`, which only its owner could use, by the host that `known` has for that server.
-pub(crate) fn with_known_hosts(mut config: Membership, known: &Membership) -> Membership {
+/// Replaces the placeholders and the wildcard hosts of `config` by what `known` has for those members.
+pub(crate) fn with_known_addresses(mut config: Membership, known: &Membership) -> Membership {
     for (sid, line) in &mut config.servers {
-        if let Some(known) = known.servers.get(sid).filter(|_| line.has_wildcard_host()) {
-            line.host.clone_from(&known.host);
+        match known.servers.get(sid) {
+            Some(known) if is_placeholder(*sid, line) => {
+                *line = ServerSpec {
+                    role: line.role,
+                    ..known.clone()
+                };
+            }
+            Some(known) if line.has_wildcard_host() && is_dialable(*sid, known) => {
+                line.host.clone_from(&known.host);
+            }
+            Some(_) | None => {}
         }
     }
     config
@@ -89,19 +103,20 @@ mod tests {
     #[test]
     fn data_names_the_voters_and_the_list_their_addresses() {
         for (case, listed, stored, expected) in [
-            ("outdated template", "abc", "abcde", Some("abcde")),
-            ("it lists itself as wildcard", "*bc", "abcde", Some("abcde")),
-            ("the data has a wildcard", "abc", "a*cde", Some("abcde")),
-            ("a server has moved", "abc", "abxde", Some("abc??")),
-            ("a server was removed", "abc", ".bc", Some(".bc")),
-            ("smaller copy", "xyz", "abcde", Some("xyz??")),
-            ("copy on one server", "*", "*bc", Some("*??")),
-            ("copy with other ids", "...xyz", "abc", Some("???")),
-            ("moved or copied as a whole", "xyz", "abc", None),
-            ("a machine was replaced", "abx", "abc", None),
+            ("outdated template", "abc", "abcde", "abcde"),
+            ("it lists itself as wildcard", "*bc", "abcde", "abcde"),
+            ("the data has a wildcard", "abc", "a*cde", "abcde"),
+            ("a server has moved", "abc", "abxde", "abc??"),
+            ("a server was removed", "abc", ".bc", ".bc"),
+            ("smaller copy", "xyz", "abcde", "xyz??"),
+            ("copy on one server", "*", "*bc", "*??"),
+            ("copy with other ids", "...xyz", "abc", "???"),
+            ("moved or copied as a whole", "xyz", "abc", "xyz"),
+            ("a machine was replaced", "abx", "abc", "abx"),
+            ("the list has been updated", "xyzvw", "xyz??", "xyzvw"),
         ] {
             let combined = combine(&members(listed), members(stored));
-            assert_eq!(combined, expected.map(members), "{case}");
+            assert_eq!(combined, members(expected), "{case}");
         }
     }
 }

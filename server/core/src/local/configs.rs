@@ -5,7 +5,10 @@ use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use super::Local;
-use crate::db::{CONFIG_PATH, config_after, with_known_hosts};
+use crate::db::{
+    CONFIG_PATH, config_after, config_from_tree, is_dialable, member_without_address,
+    with_known_addresses,
+};
 use crate::ensemble::Configs;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
@@ -46,15 +49,48 @@ impl Local {
             None => (self.ensemble.text().to_owned(), committed.version),
         };
         let shown = self.db.node(CONFIG_PATH).and_then(|node| node.data());
-        if shown != Some(text.as_bytes()) {
-            self.db.set_config(&text, version, now.wall_ms);
+        if shown == Some(text.as_bytes()) {
+            return;
+        }
+        let before = config_from_tree(&self.db).filter(|before| before.version == version);
+        self.db.set_config(&text, version, now.wall_ms);
+        // Earlier releases do not start if their files and their data have different addresses for one version.
+        self.snapshots.is_wanted |=
+            version != 0 && before.is_some_and(|before| before.to_text() != text);
+    }
+
+    /// Completes a config from another server with the addresses that this server knows. If both servers have combined
+    /// the same reconfiguration with their lists, this server also stays at its own address.
+    fn with_own_addresses(&self, mut next: Membership) -> Membership {
+        if let Some(proposed) = self.ensemble.proposed() {
+            let me = self.cfg.sid;
+            let own = proposed.servers.get(&me).filter(|own| is_dialable(me, own));
+            if let Some(own) = own.filter(|_| proposed.version == next.version) {
+                next.servers
+                    .entry(me)
+                    .and_modify(|line| line.clone_from(own));
+            }
+            next = with_known_addresses(next, proposed);
+        }
+        with_known_addresses(next, self.ensemble.committed())
+    }
+
+    /// Takes the addresses that the committed config lacks from `text`, the config in another member's vote.
+    pub(crate) fn learn_addresses(&mut self, text: &str, now: Now, out: &mut Outputs) {
+        let committed = self.ensemble.committed();
+        let known = member_without_address(committed).and_then(|_| Membership::parse(text).ok());
+        let completed = known.map(|known| with_known_addresses(committed.clone(), &known));
+        if let Some(completed) = completed.filter(|completed| completed != committed) {
+            self.ensemble.activate(completed);
+            self.publish_configs(out);
+            self.update_config_node(now);
         }
     }
 
     /// Records `next` as the last proposed config. A config that is not newer than the committed one withdraws the
     /// proposal.
     pub(crate) fn set_proposed_config(&mut self, next: Membership, out: &mut Outputs) {
-        let next = with_known_hosts(next, self.ensemble.committed());
+        let next = self.with_own_addresses(next);
         if self.reconfigurable() && self.ensemble.propose(next) {
             self.publish_configs(out);
         }
@@ -97,7 +133,11 @@ impl Local {
             return;
         };
         out.push(Output::Configs(Box::new(configs.clone())));
-        self.submit_to_disk(DiskOp::Config(Box::new(configs)), None, out);
+        // The files keep their list, in which a person can add the missing addresses. The tree records the config.
+        let newest = configs.proposed.as_ref().unwrap_or(&configs.committed);
+        if member_without_address(newest).is_none() {
+            self.submit_to_disk(DiskOp::Config(Box::new(configs)), None, out);
+        }
     }
 
     /// Makes `next` the committed config, if it is newer. Returns true if this server must end its role, because the
@@ -113,7 +153,7 @@ impl Local {
             return false;
         }
         let observed = self.ensemble.is_observer();
-        let next = with_known_hosts(next, self.ensemble.committed());
+        let next = self.with_own_addresses(next);
         let before = self.ensemble.activate(next);
         self.publish_configs(out);
         self.update_config_node(now);

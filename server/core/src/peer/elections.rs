@@ -336,6 +336,9 @@ impl Peer {
             looking.record_foreign(from, n, &self.local.ensemble, now.mono, out);
             self.abandon_if_withdrawn(n.round, now, out);
         }
+        if let Some(config) = n.config.as_deref().filter(|_| !is_foreign) {
+            self.local.learn_addresses(config, now, out);
+        }
         !is_ignored && (is_foreign || !self.adopt_config(n, now, out))
     }
 

@@ -403,8 +403,8 @@ impl Cluster {
                 Output::ObserverPort { open } => {
                     self.members.get_mut(&me).unwrap().observer_port = open;
                 }
-                Output::Probe { sid } if self.unreachable_port == Some(sid.0) => {}
-                Output::Probe { sid } => self.queue.push_back((me, Input::Reached { sid })),
+                Output::Probe { sid, .. } if self.unreachable_port == Some(sid.0) => {}
+                Output::Probe { sid, .. } => self.queue.push_back((me, Input::Reached { sid })),
                 Output::DialLeader {
                     link,
                     leader,

@@ -88,6 +88,45 @@ fn smaller_copy_serves_with_a_quorum_of_the_ids_and_knows_no_address_of_its_orig
 }
 
 #[test]
+fn unknown_addresses_stay_out_of_files_and_reconfigurations_until_their_servers_report_them() {
+    let mut c = grown_to_five();
+    (4..=5).for_each(|sid| c.kill(sid));
+    let respelled = lines(&[1, 2, 3]).replace(":2888", ".example:2888");
+    regenerate(&mut c, &[1, 2, 3], &respelled);
+    assert_eq!(c.disk(1).configs, None);
+    let observer = "server.6=f:2888:3888:observer;2181";
+    assert_eq!(ask(&mut c, 3, change(Some(observer), None, -1)), -8);
+
+    start(&mut c, &[4, 5]);
+    for sid in 1..=5 {
+        assert_eq!(config(&c, sid).servers[&Sid(5)].host, "e", "server {sid}");
+    }
+    assert_eq!(ask(&mut c, 3, change(Some(observer), None, -1)), 0);
+}
+
+#[test]
+fn moved_ensemble_remembers_its_reconfiguration() {
+    let mut c = grown_to_five();
+    let moved = |sids: &[i64]| lines(sids).replace(":2888", "-moved:2888");
+    regenerate(&mut c, &[1, 2, 3, 4, 5], &moved(&[1, 2, 3, 4, 5]));
+    write(&mut c, 1, "/moved");
+    (3..=5).for_each(|sid| c.kill(sid));
+    regenerate(&mut c, &[1, 2], &moved(&[1, 2, 3]));
+    assert_eq!(c.leader(), None);
+}
+
+#[test]
+fn server_stays_at_its_own_address_although_the_leaders_list_has_an_older_one() {
+    let mut c = grown_to_five();
+    (1..=5).for_each(|sid| c.kill(sid));
+    let five = lines(&[1, 2, 3, 4, 5]);
+    regenerate(&mut c, &[3, 4, 5], &five.replace("=a:", "=before:"));
+    regenerate(&mut c, &[1], &five);
+    assert!(c.status(1).serving);
+    assert_eq!(config(&c, 1).servers[&Sid(1)].host, "a");
+}
+
+#[test]
 fn list_gives_the_addresses_and_a_reconfiguration_in_the_data_the_voters() {
     let moved = |sids: &[i64]| lines(sids).replace(":2888", "-copy:2888");
     for (file, expected) in [

@@ -185,7 +185,7 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     if version <= 0 || version != tree.version || file.same_members(&tree) {
         return Ok(());
     }
-    if file.same_quorums(&tree) && file.servers.keys().eq(tree.servers.keys()) {
+    if file.same_roles(&tree) {
         let lines = file.lines();
         let others: Vec<String> = (tree.lines().into_iter())
             .filter(|line| !lines.contains(line))
@@ -227,10 +227,16 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
 fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
     if let Mode::Ensemble { membership, .. } = &settings.mode
         && membership.version == 0
-        && settings.reconfig.enabled
         && let Some(stored) = recovery.config_after(membership)
-        && !stored.same_members(membership)
+        && !stored.same_roles(membership)
     {
+        if !settings.reconfig.enabled {
+            return warn!(
+                "the data has a later list of members from a reconfiguration, which reconfigEnabled=false overrides: {}. \
+                 If those voters still run, there can be two leaders: remove that key, or list them",
+                stored.lines().join(",")
+            );
+        }
         let epoch = recovery
             .accepted_epoch
             .0
@@ -246,7 +252,7 @@ fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
         };
         warn!(
             "the data has a later list of members from a reconfiguration, so a leader needs a quorum of it too: {}. \
-             A host in the domain `invalid` is not dialed until zoo.cfg lists that server. That needs no action while \
+             A host in the domain `invalid` stands for an address that zoo.cfg lacks, until another member reports it. That needs no action while \
              there is a leader. If this is a copy, or most of those servers are lost for good, stop all servers, \
              and keep the unlisted ones stopped, or there will be two leaders. Then {remedy} on every listed server, \
              with the highest version that any of them logs. That gives up the writes that they lack",

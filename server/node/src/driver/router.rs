@@ -139,9 +139,9 @@ impl Router {
                     peers.election.notify(to, &notification);
                 }
             }
-            Output::Probe { sid } => {
+            Output::Probe { sid, answer } => {
                 if let Some(peers) = &self.peers {
-                    peers.election.probe_member(sid);
+                    peers.election.probe_member(sid, answer);
                 }
             }
             Output::Configs(configs) => self.reconfigure(*configs),

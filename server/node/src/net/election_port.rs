@@ -65,6 +65,8 @@ pub struct ElectionAddresses {
 pub struct ElectionSettings {
     /// This server's id.
     pub sid: Sid,
+    /// The value with which this process answers the probes before a leadership transfer.
+    pub probe_answer: u64,
     /// The initial election addresses of all members.
     pub addresses: ElectionAddresses,
     /// Timeout for one attempt to connect to a peer.
@@ -131,7 +133,7 @@ impl ElectionPort {
                 members: BTreeMap::new(),
                 non_members: BTreeMap::new(),
             }),
-            probes: Probes::new(),
+            probes: Probes::new(settings.probe_answer),
             to_core,
         });
         port.set_addresses(settings.addresses);

@@ -95,8 +95,8 @@ pub enum TransferPacket {
     /// Leader to learner: this session has reconnected to another server. Sent only to earlier Quorate releases, which
     /// announce no [`Instance`].
     Moved(SessionId),
-    /// Leader to follower: test whether a new connection to the given server works.
-    Probe(Sid),
+    /// Leader to follower: test whether a new connection to the given server gets the given answer.
+    Probe(Sid, u64),
     /// Follower to leader: a new connection to the given server has worked.
     Reached(Sid),
 }
@@ -111,7 +111,7 @@ impl TransferPacket {
             Self::Leaves => (Zxid::ZERO, 5, 0),
             Self::MayLeave => (Zxid::ZERO, 6, 0),
             Self::Moved(session) => (Zxid::ZERO, 7, session.0),
-            Self::Probe(sid) => (Zxid::ZERO, 9, sid.0),
+            Self::Probe(sid, answer) => (Zxid::from_u64(answer), 9, sid.0),
             Self::Reached(sid) => (Zxid::ZERO, 10, sid.0),
         };
         let mut w = Writer::with_capacity(12);
@@ -130,7 +130,7 @@ impl TransferPacket {
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
             7 => Some(Self::Moved(SessionId(sid.0))),
-            9 => Some(Self::Probe(sid)),
+            9 => Some(Self::Probe(sid, zxid.as_u64())),
             10 => Some(Self::Reached(sid)),
             // Subtype 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,

@@ -13,7 +13,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{DecodeError, Sid};
 
 use super::Prep;
-use crate::db::CONFIG_PATH;
+use crate::db::{CONFIG_PATH, member_without_address};
 use crate::status::PeerEvent;
 
 /// Maximum number of characters logged for a refusal. The reason quotes client input, which can be a megabyte long.
@@ -97,6 +97,12 @@ impl Prep<'_> {
         if next.first_multi_address_server().is_some() && !settings.multi_address {
             let why = "a server has several addresses; set multiAddress.enabled=true on all servers first";
             return Err(bad_arguments(why));
+        }
+        if let Some(sid) = member_without_address(&next) {
+            return Err(bad_arguments(format!(
+                "the address of server {sid} is unknown, because zoo.cfg does not list it; add its line or remove it in \
+                 this request"
+            )));
         }
         let fewest = if settings.standalone_enabled { 2 } else { 1 };
         let voters = next.voters().count();

@@ -12,7 +12,7 @@ use zk_wire::quorum::{Packet, TransferPacket as Step};
 use super::link::Link;
 use super::transfer::Transfer;
 use super::{Leading, RoleOver};
-use crate::io::{Output, Outputs};
+use crate::io::{Output, Outputs, probe_answer};
 use crate::local::Local;
 use crate::status::{ElectionCause, NO_REACHABLE_SUCCESSOR, PeerEvent};
 use crate::time::{Mono, Now};
@@ -82,11 +82,11 @@ impl Leading {
         sid == self.me || links.any(|(voter, link)| voter == sid && link.capabilities.probes)
     }
 
-    /// Whether a quorum can follow `candidate`. This server may be about to stop, so it counts only if the followers are
-    /// no quorum without it. Apache servers and earlier releases can neither send nor answer a probe, and need none.
+    /// Whether a quorum can follow `candidate`. A request without a target may precede this server's stop, so then it counts
+    /// only if the followers are no quorum. Apache servers and earlier releases can neither send nor answer a probe.
     fn is_reachable(&self, candidate: Sid, search: &SuccessorSearch, local: &Local) -> bool {
         let mut voters: Vec<Sid> = self.voter_links(local).map(|(sid, _)| sid).collect();
-        if !local.ensemble.is_quorum(voters.iter().copied()) {
+        if search.wanted.is_some() || !local.ensemble.is_quorum(voters.iter().copied()) {
             voters.push(self.me);
         }
         voters.retain(|voter| {
@@ -159,20 +159,22 @@ impl Leading {
         local: &Local,
         out: &mut Outputs,
     ) {
-        for &sid in candidates
-            .iter()
-            .filter(|sid| self.supports_probes(**sid, local))
+        let targets = self
+            .voter_links(local)
+            .filter(|(sid, link)| candidates.contains(sid) && link.capabilities.probes);
+        for (sid, answer) in
+            targets.filter_map(|(sid, link)| Some((sid, probe_answer(link.instance?))))
         {
             let must_probe = |voter: Sid| {
                 voter != sid
                     && self.supports_probes(voter, local)
                     && !search.reached.contains(&(voter, sid))
             };
-            out.extend(must_probe(self.me).then_some(Output::Probe { sid }));
+            out.extend(must_probe(self.me).then_some(Output::Probe { sid, answer }));
             for link in
                 self.links_where(|_, link| link.is_serving() && link.sid.is_some_and(must_probe))
             {
-                let packet = Packet::Transfer(Step::Probe(sid));
+                let packet = Packet::Transfer(Step::Probe(sid, answer));
                 out.push(Output::ToLink { link, packet });
             }
         }

@@ -228,7 +228,7 @@ impl Leading {
                 Some(from) => self.reached(from, candidate, local, now, out),
                 None => Ok(()),
             },
-            Step::Probe(_)
+            Step::Probe(..)
             | Step::Accepted
             | Step::Refused
             | Step::Offer(_)

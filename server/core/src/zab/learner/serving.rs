@@ -194,8 +194,8 @@ impl Learner {
             TransferPacket::Follow(leader) if local.ensemble.is_voter(leader) => {
                 (leader, format!("leadership transferred to server {leader}"))
             }
-            TransferPacket::Probe(sid) => {
-                out.push(Output::Probe { sid });
+            TransferPacket::Probe(sid, answer) => {
+                out.push(Output::Probe { sid, answer });
                 return Ok(());
             }
             TransferPacket::MayLeave => {

@@ -17,7 +17,7 @@ pub(crate) struct Disk {
     pub(super) log: Vec<Bytes>,
     pub(super) accepted: Epoch,
     pub(super) current: Epoch,
-    pub(super) configs: Option<Configs>,
+    pub(crate) configs: Option<Configs>,
     pub(super) initialize: bool,
     pub(super) committed: Zxid,
     timeline: Timeline,

@@ -141,6 +141,7 @@ impl PortFactory<'_> {
         let settings = &self.context.settings;
         let election = ElectionSettings {
             sid,
+            probe_answer: zk_core::io::probe_answer(self.context.clock.seed()),
             addresses: members::election_addresses(sid, configs, settings.joining.as_ref()),
             connect_timeout: settings.election_connect_timeout,
             handshake_timeout: settings.election_handshake_timeout,

@@ -2,8 +2,8 @@
 //!
 //! Both tests pass through TLS and SASL like a real connection, and use an id that no server has.
 //!
-//! - A Quorate server answers the id [`PROBE_SID`] with a token that identifies its process, and closes the
-//!   connection.
+//! - A Quorate server answers the id [`PROBE_SID`] with two values that identify its process: a token for other sites, and
+//!   one that its leader knows. It then closes the connection.
 //! - Any other server dials back if the caller's id is lower than its own. That connection carries the server's real
 //!   id, so the acceptor intercepts it before it can replace the real one. If a real connection arrives first and is
 //!   intercepted instead, its server dials again when it has a vote to send.
@@ -36,14 +36,17 @@ const DIAL_BACK_SID_BASE: i64 = -1_000_000;
 pub(super) struct Probes {
     /// A random text that identifies this process.
     token: String,
+    /// Follows the token, and identifies this process to the voters before a leadership transfer.
+    answer: u64,
     /// The servers whose dial-back is awaited.
     awaited: Mutex<Vec<(Sid, oneshot::Sender<()>)>>,
 }
 
 impl Probes {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(answer: u64) -> Self {
         Self {
             token: nonce::text(),
+            answer,
             awaited: Mutex::default(),
         }
     }
@@ -64,7 +67,8 @@ impl Probes {
 
     /// Sends the token on a connection with the id [`PROBE_SID`].
     pub(super) async fn answer(&self, mut stream: PeerStream) -> Result<(), String> {
-        let sent = stream.write_all(self.token.as_bytes()).await;
+        let reply = [self.token.as_bytes(), &self.answer.to_be_bytes()].concat();
+        let sent = stream.write_all(&reply).await;
         sent.and(stream.shutdown().await).map_err(|e| e.to_string())
     }
 }
@@ -76,15 +80,16 @@ impl ElectionPort {
         &self.probes.token
     }
 
-    /// Tells the core if a new connection to the member `sid` is answered within `cnxTimeout`.
-    pub fn probe_member(self: &Arc<Self>, sid: Sid) {
+    /// Tells the core if a new connection to the member `sid` gets `answer` within `cnxTimeout`.
+    pub fn probe_member(self: &Arc<Self>, sid: Sid, answer: u64) {
         let member = self.lock_peers().members.get(&sid).cloned();
         for target in member.iter().flat_map(|link| link.configured.clone()) {
             let port = self.clone();
             self.runtime.spawn(async move {
-                let attempt = timeout(port.connect_timeout, port.token_at(&target)).await;
+                let attempt = timeout(port.connect_timeout, port.answer_at(&target)).await;
                 let reached = PeerMessage::Input(Input::Reached { sid });
                 let outcome = match attempt.unwrap_or_else(|_| Err("no answer in time".into())) {
+                    Ok(other) if other != answer => Err("another process answers".into()),
                     Ok(_) => port.to_core.send(reached).await.map_err(|e| e.to_string()),
                     Err(why) => Err(why),
                 };
@@ -95,10 +100,11 @@ impl ElectionPort {
         }
     }
 
-    async fn token_at(&self, target: &HostPort) -> Result<Vec<u8>, String> {
+    async fn answer_at(&self, target: &HostPort) -> Result<u64, String> {
         let stream = connect::member(target, self.connect_timeout).await;
-        self.read_token(stream.map_err(|e| e.to_string())?, &target.host)
-            .await
+        let stream = stream.map_err(|e| e.to_string())?;
+        let (_, mut stream) = self.read_token(stream, &target.host).await?;
+        stream.read_u64().await.map_err(|e| e.to_string())
     }
 
     /// Checks that `stream`, a connection to `host`, ends at the process with `token`. The caller limits the time.
@@ -106,13 +112,17 @@ impl ElectionPort {
     /// # Errors
     /// Fails if TLS or SASL fail, or if the other side does not send the token.
     pub async fn probe(&self, stream: TcpStream, host: &str, token: &str) -> Result<(), String> {
-        match self.read_token(stream, host).await? == token.as_bytes() {
+        match self.read_token(stream, host).await?.0 == token.as_bytes() {
             true => Ok(()),
             false => Err("another process answers at this address".into()),
         }
     }
 
-    async fn read_token(&self, stream: TcpStream, host: &str) -> Result<Vec<u8>, String> {
+    async fn read_token(
+        &self,
+        stream: TcpStream,
+        host: &str,
+    ) -> Result<(Vec<u8>, PeerStream), String> {
         // Advertise no usable address, so that a server that does not know probes cannot dial back.
         let hello = InitialMessage {
             sid: PROBE_SID,
@@ -124,7 +134,7 @@ impl ElectionPort {
         read.map_err(|e| {
             format!("the connection was accepted, but ended without an answer ({e})")
         })?;
-        Ok(answer)
+        Ok((answer, stream))
     }
 
     /// Asks the server at the end of `stream`, a connection to `host`, to dial this server's advertised address. The

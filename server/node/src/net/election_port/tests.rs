@@ -49,6 +49,7 @@ async fn servers(n: i64, running: &[i64]) -> BTreeMap<i64, Server> {
         let (to_core, received) = mpsc::channel(16);
         let settings = ElectionSettings {
             sid: Sid(sid),
+            probe_answer: sid.unsigned_abs(),
             addresses: addresses(sid),
             connect_timeout: TIMEOUT,
             handshake_timeout: TIMEOUT,
@@ -356,4 +357,23 @@ async fn disconnected_non_member_with_larger_id_is_not_dialed() {
         .unwrap();
     port.notify(Sid(101), &vote(5));
     assert!(peer_link.begin_dial(), "a dial is under way");
+}
+
+#[tokio::test]
+async fn probe_is_reported_only_if_the_expected_process_answers() {
+    let mut all = servers(3, &[1, 2, 3]).await;
+    let one = all.get_mut(&1).unwrap();
+    one.port.probe_member(Sid(2), 99);
+    one.port.probe_member(Sid(3), 3);
+    let message = tokio::time::timeout(TIMEOUT, one.received.recv()).await;
+    let reached = message.expect("an answer in time");
+    assert!(
+        matches!(
+            reached,
+            Some(PeerMessage::Input(Input::Reached { sid: Sid(3) }))
+        ),
+        "{reached:?}"
+    );
+    let other = tokio::time::timeout(TIMEOUT / 10, one.received.recv()).await;
+    assert!(other.is_err(), "{other:?}");
 }
