@@ -49,9 +49,9 @@ fn outdated_list_elects_no_leader_without_a_quorum_of_the_reconfigured_voters() 
 #[test]
 fn reconfiguration_survives_snapshots_between_two_starts_with_an_outdated_list() {
     let mut c = grown_to_five();
-    c.kill(1);
+    (1..=5).for_each(|sid| c.kill(sid));
     c.wipe(1);
-    regenerate(&mut c, &[1, 2], &lines(&[1, 2, 3]));
+    regenerate(&mut c, &[1, 2, 3, 4, 5], &lines(&[1, 2, 3, 4, 5]));
     assert!(c.status(1).serving && c.status(2).serving);
     (3..=5).for_each(|sid| c.kill(sid));
     regenerate(&mut c, &[1, 2], &lines(&[1, 2, 3]));

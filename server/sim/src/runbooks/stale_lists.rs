@@ -72,6 +72,15 @@ impl Administrator<'_> {
         let moved = self.pick(0..=3);
         self.note(0, &format!("stale lists on {restarted:?}, moved {moved:?}"));
         self.stop(restarted.clone())?;
+        // After a restart of all servers, each takes a snapshot before any has activated the reconfiguration.
+        if self.percent(40) {
+            self.stop(members.clone())?;
+            for sid in &members {
+                self.start_with(*sid, &template_of(*sid));
+            }
+            self.await_service(&self.members.clone())?;
+            self.stop(restarted.clone())?;
+        }
         let duration_us = 3 * ELECTION_US;
         if self.percent(80) {
             let mut others = members.clone();
