@@ -124,10 +124,11 @@ impl Local {
         if let Some(listed) = cfg.membership.as_ref().filter(|_| cfg.reconfig.enabled) {
             // Recover the last proposed config. It is normally in the recovered tree. If it arrived with a leader's
             // snapshot, whose tree has only the committed config, it is in the config file instead. Ignore a config in
-            // the file that is newer than the end of the log: its transaction was truncated or never acknowledged.
+            // the file that is newer than the end of the log: its transaction was truncated or never acknowledged. If both
+            // have the same version, the file wins: it has the addresses of the transaction.
             let last = recovery.database.last_applied();
             let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
-            let seen = [in_file, recovery.config_after(listed)];
+            let seen = [recovery.config_after(listed), in_file];
             if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
                 ensemble.propose(seen);
             }

@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use zk_core::vote_move::VoteMove;
-use zk_core::{HistoryState, Input, Now, Peer};
+use zk_core::{HistoryState, Input, Now, Peer, PeerConfig, Recovery};
 use zk_disk_executor::Executor;
 use zk_storage::Storage;
 use zk_storage::mem_fs::{MemFs, Tearing};
@@ -149,8 +149,7 @@ impl Server {
         }
         cx.checks.total_order.starts_at(self.sid, end);
         let now = self.now(cx);
-        let version = config.membership.as_ref().map_or(0, |m| m.version);
-        cx.checks.configs.started(self.sid, version);
+        self.record_configs(cx, &config, &recovery);
         let contacts = self.new_contacts(cx, recovery.history_state);
         self.process = Some(Box::new(Process {
             peer: Peer::new(config, recovery, now),
@@ -177,6 +176,18 @@ impl Server {
             self.run(cx, |peer, now, out| peer.handle(now, Input::Bootstrap, out))?;
         }
         Ok(())
+    }
+
+    fn record_configs(&self, cx: &mut Context, config: &PeerConfig, recovery: &Recovery) {
+        let (listed, configs) = (config.membership.as_ref(), &mut cx.checks.configs);
+        configs.started(self.sid, listed.map_or(0, |listed| listed.version));
+        let in_file = config.proposed.as_ref().map(|proposed| proposed.version);
+        if let Some(combined) = listed.and_then(|listed| recovery.config_after(listed))
+            && in_file != Some(combined.version)
+            && recovery.config().as_ref() != Some(&combined)
+        {
+            configs.readdressed(combined.version);
+        }
     }
 
     fn new_contacts(&self, cx: &Context, history: HistoryState) -> Contacts {

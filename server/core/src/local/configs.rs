@@ -5,9 +5,10 @@ use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use super::Local;
+use super::disk::OnDurable;
 use crate::db::{
-    CONFIG_PATH, config_after, config_from_tree, is_dialable, member_without_address,
-    with_known_addresses,
+    CONFIG_PATH, LogEntry, config_after, config_from_tree, config_from_txn, is_dialable,
+    member_without_address, with_known_addresses,
 };
 use crate::ensemble::Configs;
 use crate::io::{DiskOp, Output, Outputs};
@@ -85,6 +86,20 @@ impl Local {
             self.publish_configs(out);
             self.update_config_node(now);
         }
+    }
+
+    /// Logs a proposal, and records the config that it proposes, if any. The files are written first: after a crash, a list
+    /// without a version would otherwise override the addresses in the transaction.
+    pub(crate) fn append_proposal(
+        &mut self,
+        entry: &LogEntry,
+        after: Option<OnDurable>,
+        out: &mut Outputs,
+    ) {
+        if let Some(next) = config_from_txn(entry) {
+            self.set_proposed_config(next, out);
+        }
+        self.append(entry, after, out);
     }
 
     /// Records `next` as the last proposed config. A config that is not newer than the committed one withdraws the

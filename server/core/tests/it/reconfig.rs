@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zk_core::{ConnId, DiskOp, Input};
+use zk_core::{ConnId, DiskOp, Input, PeerEvent};
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::membership::Membership;
@@ -313,6 +313,28 @@ fn first_leader_assigns_a_version_to_the_initial_config_if_enabled() {
     c.start(3);
     c.run(3000);
     assert_eq!(config(&c, 3).version, 0x1_0000_0000);
+}
+
+#[test]
+fn transfer_is_aborted_if_a_pending_reconfig_takes_the_successors_vote() {
+    let mut c = three();
+    let (admin, _) = c.connect(3, None);
+    c.send_until(
+        3,
+        admin,
+        (1, change(None, Some("1"), -1)),
+        "3 says PROPOSAL",
+    );
+    [1, 2].into_iter().for_each(|sid| c.hang_disk(sid));
+    c.transfer(3, Some(1));
+    [1, 2].into_iter().for_each(|sid| c.heal_disk(sid));
+    c.run(500);
+    let reason = "the chosen server is no longer a voter";
+    assert!(
+        c.events
+            .contains(&(3, PeerEvent::TransferFailed { reason }))
+    );
+    assert_eq!((c.leader(), members(&c, 3)), (Some(3), vec![2, 3]));
 }
 
 #[test]

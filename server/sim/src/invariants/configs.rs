@@ -21,6 +21,8 @@ pub(crate) struct Configs {
     voters: BTreeMap<Zxid, BTreeSet<u8>>,
     active_versions: BTreeMap<u8, i64>,
     members: BTreeMap<i64, String>,
+    /// The versions for which a server has taken other addresses from a file without a version.
+    readdressed: BTreeSet<i64>,
 }
 
 impl Configs {
@@ -67,6 +69,11 @@ impl Configs {
         self.active_versions.insert(sid, version);
     }
 
+    /// Records that a starting server found the config `version` only in its data, and has other addresses in its file.
+    pub(crate) fn readdressed(&mut self, version: i64) {
+        self.readdressed.insert(version);
+    }
+
     /// Checks a config that server `sid` has just activated.
     pub(crate) fn activated(
         &mut self,
@@ -92,7 +99,11 @@ impl Configs {
             .members
             .entry(version)
             .or_insert_with(|| members.clone());
-        ensure(*first == members, NAME, || {
+        let parse = |text: &str| Membership::parse(&text.replace(',', "\n")).ok();
+        let has_same_roles =
+            || (parse(first).zip(parse(&members))).is_some_and(|(a, b)| a.same_roles(&b));
+        let agrees = *first == members || self.readdressed.contains(&version) && has_same_roles();
+        ensure(agrees, NAME, || {
             format!("config {version:x} is {members} at server {sid}, elsewhere {first}")
         })
     }

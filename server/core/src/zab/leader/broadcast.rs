@@ -436,10 +436,7 @@ impl Leading {
                 }
             }
         }
-        local.append(&entry, Some(OnDurable::SelfAck(zxid)), out);
-        if let Some(next) = config_from_txn(&entry) {
-            local.set_proposed_config(next, out);
-        }
+        local.append_proposal(&entry, Some(OnDurable::SelfAck(zxid)), out);
         b.proposed_bytes += entry.raw.len() as u64;
         b.proposals.push_back(entry);
         self.roll_over_if_due(zxid, local, now, out)

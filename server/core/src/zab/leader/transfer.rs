@@ -162,7 +162,8 @@ impl Leading {
         let (to, me) = (transfer.to, self.me);
         let has_all = to == me || b.acked_by(to) >= b.last() || b.last().counter() == 0;
         let ready = b.proposals_len() == 0 && has_all;
-        if !ready {
+        // The last commit may be a reconfiguration that has taken the successor's vote. `check_transfer` then aborts.
+        if !ready || !local.ensemble.is_voter(to) {
             return Ok(());
         }
         let supporting = self
@@ -298,8 +299,8 @@ impl Leading {
         self.drain_backlog(local, now, out)
     }
 
-    /// Aborts the leadership transfer if it has timed out, the successor has disconnected, or too many requests are
-    /// queued.
+    /// Aborts the leadership transfer if it has timed out, the successor has disconnected or lost its vote, or too many
+    /// requests are queued.
     pub(super) fn check_transfer(
         &mut self,
         local: &mut Local,
@@ -318,6 +319,8 @@ impl Leading {
         };
         let why = if gone {
             "the chosen server disconnected"
+        } else if !local.ensemble.is_voter(transfer.to) {
+            "the chosen server is no longer a voter"
         } else if transfer.deadline <= now.mono {
             "it takes too long"
         } else if self.backlog.len() > TRANSFER_BACKLOG_MAX {

@@ -290,10 +290,7 @@ impl Learner {
         let zxid = entry.zxid();
         check_follows(local.log.last(), zxid)?;
         let after = (!self.observer).then_some(OnDurable::Ack(self.link, zxid));
-        local.append(&entry, after, out);
-        if let Some(next) = config_from_txn(&entry) {
-            local.set_proposed_config(next, out);
-        }
+        local.append_proposal(&entry, after, out);
         self.pending.push_back(entry);
         Ok(())
     }
