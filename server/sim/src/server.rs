@@ -183,8 +183,8 @@ impl Server {
         configs.started(self.sid, listed.map_or(0, |listed| listed.version));
         let in_file = config.proposed.as_ref().map(|proposed| proposed.version);
         if let Some(combined) = listed.and_then(|listed| recovery.config_after(listed))
+            && listed.is_some_and(|listed| listed.version == 0)
             && in_file != Some(combined.version)
-            && recovery.config().as_ref() != Some(&combined)
         {
             configs.readdressed(combined.version);
         }

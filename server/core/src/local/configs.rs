@@ -65,11 +65,12 @@ impl Local {
     fn with_own_addresses(&self, mut next: Membership) -> Membership {
         if let Some(proposed) = self.ensemble.proposed() {
             let me = self.cfg.sid;
-            let own = proposed.servers.get(&me).filter(|own| is_dialable(me, own));
-            if let Some(own) = own.filter(|_| proposed.version == next.version) {
-                next.servers
-                    .entry(me)
-                    .and_modify(|line| line.clone_from(own));
+            if let (Some(own), Some(line)) = (proposed.servers.get(&me), next.servers.get_mut(&me))
+                && proposed.version == next.version
+                && is_dialable(me, own)
+                && own.election_addresses() != line.election_addresses()
+            {
+                line.clone_from(own);
             }
             next = with_known_addresses(next, proposed);
         }

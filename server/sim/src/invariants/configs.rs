@@ -21,7 +21,7 @@ pub(crate) struct Configs {
     voters: BTreeMap<Zxid, BTreeSet<u8>>,
     active_versions: BTreeMap<u8, i64>,
     members: BTreeMap<i64, String>,
-    /// The versions for which a server has taken other addresses from a file without a version.
+    /// The versions for which a server has taken the addresses from a file without a version.
     readdressed: BTreeSet<i64>,
 }
 
@@ -69,7 +69,7 @@ impl Configs {
         self.active_versions.insert(sid, version);
     }
 
-    /// Records that a starting server found the config `version` only in its data, and has other addresses in its file.
+    /// Records that a starting server found the config `version` only in its data, so that its file decides on addresses.
     pub(crate) fn readdressed(&mut self, version: i64) {
         self.readdressed.insert(version);
     }
