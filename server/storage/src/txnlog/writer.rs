@@ -213,6 +213,10 @@ impl<F: Fs> LogWriter<F> {
         }
         if let Some(mut open) = open {
             open.file.set_len(open.end).on("cut", &open.path)?;
+            // A round opens files by name, and Apache's guide to restores moves the log of a running server away.
+            if self.fs.len(&open.path).on("access", &open.path)?.is_none() {
+                round.sync(&self.fs)?;
+            }
             round.sync_with(&self.fs, &mut open.file, &open.path)?;
         }
         Ok(std::mem::take(&mut self.dirty))
@@ -320,5 +324,17 @@ mod tests {
         let ahead = zeroed_ahead(1 << 20, &lens);
         assert_eq!(ahead[..MEAN_BATCHES], [0; MEAN_BATCHES]);
         assert!(ahead.contains(&(ZEROED_AHEAD as u64)), "{ahead:?}");
+    }
+
+    #[test]
+    fn roll_succeeds_after_the_open_log_was_moved_away() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = LogWriter::new(StdFs, dir.path().to_owned(), 0);
+        let (zxid, mut round) = (Zxid::from_u64(1), SyncRound::default());
+        writer.append(zxid, &[7; 100], &mut round).unwrap();
+        writer.flush(&mut round).unwrap();
+        std::fs::rename(format::path(dir.path(), zxid), dir.path().join("old")).unwrap();
+        assert!(!writer.roll(&mut round, true).unwrap());
+        assert!(dir.path().join(STAGED).exists());
     }
 }
