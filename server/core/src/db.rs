@@ -58,9 +58,8 @@ pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
 pub use site_registry::{SITE_REGISTRY_PATH, StoredRegistry};
 pub use snapshot::SnapshotChunks;
-pub(crate) use stored_members::{
-    config_after, is_dialable, member_without_address, with_known_addresses,
-};
+pub use stored_members::with_known_addresses;
+pub(crate) use stored_members::{config_after, is_dialable, member_without_address};
 pub use subtree::{RestoreEffect, RestoreStep};
 pub use usage::{LargestSubtrees, SubtreeScan, SubtreeUsage};
 

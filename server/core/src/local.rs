@@ -74,6 +74,8 @@ use snapshots::SnapshotSchedule;
 pub(crate) struct Local {
     pub(crate) cfg: PeerConfig,
     pub(crate) ensemble: Ensemble,
+    /// The version of the config in the data, if this server has started with other addresses for it.
+    readdressed_version: Option<i64>,
     pub(crate) db: Database,
     /// Whether `db` is only an outline of the state (`local/memory.rs`).
     is_unloaded: bool,
@@ -133,6 +135,11 @@ impl Local {
                 ensemble.propose(seen);
             }
         }
+        let stored = recovery.config().filter(|_| cfg.proposed.is_none());
+        let readdressed = stored.filter(|stored| {
+            let proposed = ensemble.proposed();
+            proposed.is_some_and(|own| own.version == stored.version && own != stored)
+        });
         let fence = Fence::at_start(&cfg, &recovery, now.mono);
         let is_alone = cfg.membership.is_none();
         let restored = recovery
@@ -144,6 +151,7 @@ impl Local {
         let keeper_support = KeeperSupport::new(&recovery.timeline);
         let mut local = Self {
             ensemble,
+            readdressed_version: readdressed.map(|config| config.version),
             fence,
             custody: Custody::new(recovery.timeline, committed),
             moves: MoveTable::default(),
@@ -342,7 +350,7 @@ impl Local {
     }
 
     /// Starts serving clients. A leader is established in `epoch`, so the whole history is committed and the tail is
-    /// applied.
+    /// applied. The caller activates the leader's config, and only then takes a snapshot that is due.
     pub(crate) fn begin_serving(&mut self, epoch: Epoch, out: &mut Outputs) {
         let current = self.epochs.current();
         assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
@@ -360,7 +368,6 @@ impl Local {
         // ahead.
         self.db.begin_epoch(Zxid::new(epoch, 0));
         self.resuming.due = true;
-        self.snapshot_if_due(out);
     }
 
     /// Adopts the state recovered from disk after a log truncation. The in-memory tree is kept if this server's
@@ -439,6 +446,7 @@ impl Local {
     fn save_snapshot(&mut self, out: &mut Outputs) {
         let state = Box::new(self.db.clone());
         self.submit_to_disk(DiskOp::SaveSnapshot(state), None, out);
+        self.snapshots.is_wanted = false;
         self.snapshots.reset();
     }
 

@@ -67,7 +67,8 @@ fn combine(listed: &Membership, mut stored: Membership) -> Membership {
 }
 
 /// Replaces the placeholders and the wildcard hosts of `config` by what `known` has for those members.
-pub(crate) fn with_known_addresses(mut config: Membership, known: &Membership) -> Membership {
+#[must_use]
+pub fn with_known_addresses(mut config: Membership, known: &Membership) -> Membership {
     for (sid, line) in &mut config.servers {
         match known.servers.get(sid) {
             Some(known) if is_placeholder(*sid, line) => {

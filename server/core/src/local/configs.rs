@@ -55,7 +55,7 @@ impl Local {
         }
         let before = config_from_tree(&self.db).filter(|before| before.version == version);
         self.db.set_config(&text, version, now.wall_ms);
-        // Earlier releases do not start if their files and their data have different addresses for one version.
+        // A server does not start if its files and its data have different addresses for one version.
         self.snapshots.is_wanted |=
             version != 0 && before.is_some_and(|before| before.to_text() != text);
     }
@@ -149,9 +149,11 @@ impl Local {
             return;
         };
         out.push(Output::Configs(Box::new(configs.clone())));
-        // The files keep their list, in which a person can add the missing addresses. The tree records the config.
+        // The files keep their list while it is the source of the addresses, or lacks one. The tree records the config.
         let newest = configs.proposed.as_ref().unwrap_or(&configs.committed);
-        if member_without_address(newest).is_none() {
+        if member_without_address(newest).is_none()
+            && self.readdressed_version != Some(newest.version)
+        {
             self.submit_to_disk(DiskOp::Config(Box::new(configs)), None, out);
         }
     }

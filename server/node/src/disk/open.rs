@@ -10,6 +10,7 @@ use quorate_settings::{MembershipSource, Mode, Settings};
 use thiserror::Error;
 use tracing::warn;
 use zk_core::Recovery;
+use zk_core::db::with_known_addresses;
 use zk_disk_executor::RecoveryPolicy;
 use zk_storage::{StdFs, Storage, StorageConfig, StorageError};
 use zk_wire::{Epoch, Zxid};
@@ -172,8 +173,8 @@ pub fn read(
     })
 }
 
-/// Fails if the membership file has other ids or roles than the tree's config of the same version: a truncated file could make
-/// a member run standalone. The file decides on addresses, but a wrong digit would isolate the server, so they are logged.
+/// Fails if the membership file differs from the tree's config of the same version. A truncated file could make a
+/// member run standalone, and a wrong digit could make it search for its peers forever.
 fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenError> {
     // Compare the list as read from the file, not `settings.mode`: a file truncated to one line yields standalone mode.
     let (file, Some(tree)) = (&settings.loaded_membership, recovery.config()) else {
@@ -182,19 +183,10 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     let version = file.version;
     // Skip hand-written member lists. They all have version 0, so the config stored in the data tree may legitimately
     // list different members under that version.
-    if version <= 0 || version != tree.version || file.same_members(&tree) {
-        return Ok(());
-    }
-    if file.same_roles(&tree) {
-        let lines = file.lines();
-        let others: Vec<String> = (tree.lines().into_iter())
-            .filter(|line| !lines.contains(line))
-            .collect();
-        warn!(
-            "this server uses the addresses in its file, although the data has others for the same version {version:x}: \
-             {}. That needs no action if it reaches the other servers",
-            others.join(",")
-        );
+    if version <= 0
+        || version != tree.version
+        || file.same_members(&with_known_addresses(tree, file))
+    {
         return Ok(());
     }
     let (path, remedy) = match &settings.membership_source {

@@ -94,16 +94,7 @@ impl Prep<'_> {
             Some(text) => parse_full_membership(text, settings.standalone_enabled)?,
             None => apply_incremental(current, request)?,
         };
-        if next.first_multi_address_server().is_some() && !settings.multi_address {
-            let why = "a server has several addresses; set multiAddress.enabled=true on all servers first";
-            return Err(bad_arguments(why));
-        }
-        if let Some(sid) = member_without_address(&next) {
-            return Err(bad_arguments(format!(
-                "the address of server {sid} is unknown, because zoo.cfg does not list it; add its line or remove it in \
-                 this request"
-            )));
-        }
+        check_addresses(&next, settings.multi_address)?;
         let fewest = if settings.standalone_enabled { 2 } else { 1 };
         let voters = next.voters().count();
         if voters < fewest {
@@ -139,6 +130,22 @@ impl Prep<'_> {
             reconfig: true,
         })
     }
+}
+
+/// Refuses a config with addresses that other servers cannot use.
+fn check_addresses(next: &Membership, multi_address: bool) -> Result<(), Refusal> {
+    if next.first_multi_address_server().is_some() && !multi_address {
+        let why =
+            "a server has several addresses; set multiAddress.enabled=true on all servers first";
+        return Err(bad_arguments(why));
+    }
+    if let Some(sid) = member_without_address(next) {
+        return Err(bad_arguments(format!(
+            "the address of server {sid} is unknown, because zoo.cfg does not list it; add its line or remove it in \
+             this request"
+        )));
+    }
+    Ok(())
 }
 
 /// Serializes a config. Fails if it is too large for an election vote or for a transaction of `txn_bytes`.

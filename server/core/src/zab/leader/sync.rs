@@ -373,6 +373,7 @@ impl Leading {
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.update_config_node(now);
+        local.snapshot_if_due(out);
         local.election.record_epoch(epoch);
         let mut broadcast = Broadcast::new(local, epoch, now);
         if deposed {

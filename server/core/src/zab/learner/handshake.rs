@@ -326,6 +326,7 @@ impl Learner {
             complete_config(config, designated, local, now, out)?;
         }
         local.update_config_node(now);
+        local.snapshot_if_due(out);
         local.election.record_epoch(epoch);
         while let Some(entry) = incoming.staged.pop_front() {
             self.log_proposal(entry, local, out)?;
