@@ -35,7 +35,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::client::ErrorCode;
 use zk_wire::election::ServerState;
-use zk_wire::membership::Role;
 use zk_wire::quorum::Heartbeat;
 use zk_wire::recovery::SetAside;
 use zk_wire::timeline::Timeline;
@@ -56,7 +55,7 @@ use crate::time::{Mono, Now};
 
 use apply::ApplySource;
 pub(crate) use apply::ends_session;
-use configs::is_in_history;
+use configs::recover_ensemble;
 use custody::{Custody, Offer, Refusal};
 use disk::{DiskTracker, OnDurable};
 use duplicate::DuplicateRefusal;
@@ -118,28 +117,7 @@ pub(crate) struct Local {
 
 impl Local {
     pub(crate) fn new(cfg: PeerConfig, recovery: Recovery, now: Now) -> Self {
-        let mut ensemble = match &cfg.membership {
-            Some(membership) => Ensemble::new(membership.clone(), cfg.sid)
-                .with_unlisted_role(cfg.joining.unwrap_or(Role::Participant)),
-            None => Ensemble::standalone(cfg.sid),
-        };
-        if let Some(listed) = cfg.membership.as_ref().filter(|_| cfg.reconfig.enabled) {
-            // Recover the last proposed config. It is normally in the recovered tree. If it arrived with a leader's
-            // snapshot, whose tree has only the committed config, it is in the config file instead. Ignore a config in
-            // the file that is newer than the end of the log: its transaction was truncated or never acknowledged. If both
-            // have the same version, the file wins: it has the addresses of the transaction.
-            let last = recovery.database.last_applied();
-            let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
-            let seen = [recovery.config_after(listed), in_file];
-            if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
-                ensemble.propose(seen);
-            }
-        }
-        let stored = recovery.config().filter(|_| cfg.proposed.is_none());
-        let readdressed = stored.filter(|stored| {
-            let proposed = ensemble.proposed();
-            proposed.is_some_and(|own| own.version == stored.version && own != stored)
-        });
+        let (ensemble, readdressed_version) = recover_ensemble(&cfg, &recovery);
         let fence = Fence::at_start(&cfg, &recovery, now.mono);
         let is_alone = cfg.membership.is_none();
         let restored = recovery
@@ -151,7 +129,7 @@ impl Local {
         let keeper_support = KeeperSupport::new(&recovery.timeline);
         let mut local = Self {
             ensemble,
-            readdressed_version: readdressed.map(|config| config.version),
+            readdressed_version,
             fence,
             custody: Custody::new(recovery.timeline, committed),
             moves: MoveTable::default(),

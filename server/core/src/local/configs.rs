@@ -1,16 +1,17 @@
 //! Tracks a server's proposed and committed configs, and decides whether a new config ends its role. Mirrors Apache's
 //! `QuorumPeer.setLastSeenQuorumVerifier` and `QuorumPeer.processReconfig`.
 
-use zk_wire::membership::{Membership, ServerSpec};
+use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use super::Local;
 use super::disk::OnDurable;
+use crate::config::PeerConfig;
 use crate::db::{
-    CONFIG_PATH, LogEntry, config_after, config_from_tree, config_from_txn, is_dialable,
+    CONFIG_PATH, LogEntry, Recovery, config_after, config_from_tree, config_from_txn, is_dialable,
     member_without_address, with_known_addresses,
 };
-use crate::ensemble::Configs;
+use crate::ensemble::{Configs, Ensemble};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 use crate::time::Now;
@@ -24,9 +25,37 @@ fn same_quorum_address(old: &ServerSpec, new: &ServerSpec) -> bool {
 /// Whether a history that ends at `last` can contain the transaction that proposed `config`. A config's version is that
 /// transaction's zxid. The exception is the initial config, to which the first leader assigns a zxid with counter 0 and
 /// no transaction; it counts as part of every history.
-pub(super) fn is_in_history(config: &Membership, last: Zxid) -> bool {
+fn is_in_history(config: &Membership, last: Zxid) -> bool {
     let proposed_at = Zxid::from_wire(config.version);
     proposed_at <= last || proposed_at.counter() == 0
+}
+
+/// Builds a starting server's view of the members from its files and its data. Also returns the version of the config in
+/// the data, if the files give that config other addresses.
+pub(super) fn recover_ensemble(cfg: &PeerConfig, recovery: &Recovery) -> (Ensemble, Option<i64>) {
+    let mut ensemble = match &cfg.membership {
+        Some(membership) => Ensemble::new(membership.clone(), cfg.sid)
+            .with_unlisted_role(cfg.joining.unwrap_or(Role::Participant)),
+        None => Ensemble::standalone(cfg.sid),
+    };
+    if let Some(listed) = cfg.membership.as_ref().filter(|_| cfg.reconfig.enabled) {
+        // Recover the last proposed config. It is normally in the recovered tree. If it arrived with a leader's
+        // snapshot, whose tree has only the committed config, it is in the config file instead. Ignore a config in
+        // the file that is newer than the end of the log: its transaction was truncated or never acknowledged. If both
+        // have the same version, the file wins: it has the addresses of the transaction.
+        let last = recovery.database.last_applied();
+        let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
+        let seen = [recovery.config_after(listed), in_file];
+        if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
+            ensemble.propose(seen);
+        }
+    }
+    let stored = recovery.config().filter(|_| cfg.proposed.is_none());
+    let readdressed = stored.filter(|stored| {
+        let proposed = ensemble.proposed();
+        proposed.is_some_and(|own| own.version == stored.version && own != stored)
+    });
+    (ensemble, readdressed.map(|config| config.version))
 }
 
 impl Local {

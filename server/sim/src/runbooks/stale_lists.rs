@@ -72,9 +72,11 @@ impl Administrator<'_> {
         let moved = self.pick(0..=3);
         self.note(0, &format!("stale lists on {restarted:?}, moved {moved:?}"));
         self.stop(restarted.clone())?;
-        // After a restart of all servers, each takes a snapshot before any has activated the reconfiguration.
+        // After a restart of all servers, an empty one installs a snapshot before any has activated the reconfiguration.
         if self.percent(40) {
             self.stop(members.clone())?;
+            let emptied = self.pick(OLD_VOTERS).unwrap_or(1);
+            self.move_data_away(emptied);
             for sid in &members {
                 self.start_with(*sid, &template_of(*sid));
             }

@@ -373,7 +373,6 @@ impl Leading {
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.update_config_node(now);
-        local.snapshot_if_due(out);
         local.election.record_epoch(epoch);
         let mut broadcast = Broadcast::new(local, epoch, now);
         if deposed {
@@ -396,5 +395,6 @@ impl Leading {
         }
         Local::report_phase(ServerState::Leading, Phase::Broadcast, Some(me), out);
         out.append(&mut of_config);
+        local.snapshot_if_due(out);
     }
 }
