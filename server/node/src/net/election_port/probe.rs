@@ -9,6 +9,7 @@
 //!   intercepted instead, its server dials again when it has a vote to send.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use quorate_process::nonce;
 use quorate_tls::PeerStream;
@@ -30,6 +31,9 @@ pub(super) const PROBE_SID: Sid = Sid(i64::MIN + 1);
 
 /// A server requests a dial-back under this id minus its own. Apache numbers anonymous observers from -1 downwards.
 const DIAL_BACK_SID_BASE: i64 = -1_000_000;
+
+/// Time for which a server that has answered a probe waits for the caller's message.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of the tests on one election port.
 #[derive(Debug)]
@@ -69,7 +73,13 @@ impl Probes {
     pub(super) async fn answer(&self, mut stream: PeerStream) -> Result<(), String> {
         let reply = [self.token.as_bytes(), &self.answer.to_be_bytes()].concat();
         let sent = stream.write_all(&reply).await;
-        sent.and(stream.shutdown().await).map_err(|e| e.to_string())
+        sent.and(stream.shutdown().await)
+            .map_err(|e| e.to_string())?;
+        // Closing with the caller's message unread would reset the connection. Earlier releases send none.
+        if !matches!(timeout(MESSAGE_TIMEOUT, stream.read_u64()).await, Ok(Ok(_))) {
+            tracing::debug!("a probe has ended without a message");
+        }
+        Ok(())
     }
 }
 
@@ -129,6 +139,9 @@ impl ElectionPort {
             addresses: vec!["0.0.0.0:0".into()],
         };
         let mut stream = self.introduce(stream, host, &hello).await?;
+        // A server for which SASL is optional answers only after a first message has shown that there is no login.
+        let sent = stream.write_u64(0).await;
+        sent.and(stream.flush().await).map_err(|e| e.to_string())?;
         let mut answer = vec![0; self.probes.token.len()];
         let read = stream.read_exact(&mut answer).await;
         read.map_err(|e| {
