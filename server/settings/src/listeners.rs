@@ -6,13 +6,9 @@
 use std::net::IpAddr;
 
 use quorate_zoo_cfg::parser::{BindAddress, ConfigError, Reader, address, bind};
-use zk_wire::membership::{HostPort, ServerSpec};
+use zk_wire::membership::{HostPort, ServerSpec, is_wildcard};
 
 use super::mode::Mode;
-
-fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
 
 /// Returns the bind address for the client address of a server line. If the line has the wildcard address or only a
 /// port, `client_port_address` restricts the listener.

@@ -7,11 +7,18 @@ mod server;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 use crate::error::DecodeError;
 use crate::ids::Sid;
 
 pub use server::{ADDRESSES_MAX, HostPort, PeerAddress, Role, ServerSpec};
+
+/// Whether `host` is the unspecified address, `0.0.0.0` or `::`.
+#[must_use]
+pub fn is_wildcard(host: &str) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
 
 /// An ensemble config: the members, their optional groups and weights, and the config version.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -37,7 +37,7 @@ pub(crate) struct VoterState {
     pub(crate) committed: Zxid,
     pub(crate) current_epoch: Epoch,
     pub(crate) accepted_epoch: Epoch,
-    /// Whether another voter has shown that the ensemble has a history.
+    /// Whether another voter has shown that the ensemble is not new, so an empty server must not bootstrap it.
     pub(crate) knows_of_history: bool,
 }
 
@@ -65,12 +65,12 @@ pub(crate) enum Right {
     None,
 }
 
-/// The elections after which a server may lead, if they name it. Other servers may repeat a vote from before it lost its
-/// history, or before that was restored.
+/// The condition under which a server may lead after it wins an election. Winning is not always enough: other servers may
+/// repeat a vote that it cast before its data was lost or restored from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Leadership {
     Any,
-    /// Only an election whose winning vote describes the present history.
+    /// Only if the winning vote equals this one, which describes the data that the server has now.
     WithVote(Vote),
     /// Like `WithVote`, and this server's own vote must have counted.
     WithCountedVote(Vote),

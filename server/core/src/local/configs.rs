@@ -89,8 +89,9 @@ impl Local {
             version != 0 && before.is_some_and(|before| before.to_text() != text);
     }
 
-    /// Completes a config from another server with the addresses that this server knows. If both servers have combined
-    /// the same reconfiguration with their lists, this server also stays at its own address.
+    /// Replaces the placeholder and wildcard addresses in a config from another server with those that this server knows.
+    /// If it has the version of the config proposed here, but another election address for this server, the local
+    /// `server.N` line is kept.
     fn with_own_addresses(&self, mut next: Membership) -> Membership {
         if let Some(proposed) = self.ensemble.proposed() {
             let me = self.cfg.sid;
@@ -178,7 +179,8 @@ impl Local {
             return;
         };
         out.push(Output::Configs(Box::new(configs.clone())));
-        // The files keep their list while it is the source of the addresses, or lacks one. The tree records the config.
+        // Do not rewrite the config files if a member has no known address, or if the addresses were taken from those
+        // files at startup. The config is still stored in `/zookeeper/config`.
         let newest = configs.proposed.as_ref().unwrap_or(&configs.committed);
         if member_without_address(newest).is_none()
             && self.readdressed_version != Some(newest.version)

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use zk_wire::membership::is_wildcard;
+
 /// Whether two hosts are the same name or address.
 #[must_use]
 pub fn same_host(a: &str, b: &str) -> bool {
@@ -11,12 +13,6 @@ pub fn same_host(a: &str, b: &str) -> bool {
             .trim_end_matches('.')
             .eq_ignore_ascii_case(b.trim_end_matches('.')),
     }
-}
-
-/// Whether `host` is the unspecified address.
-#[must_use]
-pub fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// Whether `host`, in the config of the server at `machine`, stands for that machine and is useless elsewhere.

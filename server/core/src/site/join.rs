@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use zk_wire::Sid;
-use zk_wire::membership::{Membership, ServerSpec};
+use zk_wire::membership::{Membership, ServerSpec, is_wildcard};
 
-use super::hosts::{is_local_to, is_wildcard, same_host};
+use super::hosts::{is_local_to, same_host};
 use super::standing::Identity;
 
 /// The server that is to run with a config.

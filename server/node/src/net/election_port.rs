@@ -34,7 +34,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use zk_wire::Sid;
 use zk_wire::election::{InitialMessage, Notification};
-use zk_wire::membership::{ADDRESSES_MAX, HostPort};
+use zk_wire::membership::{ADDRESSES_MAX, HostPort, is_wildcard};
 
 use crate::net::connection_limiter::ConnectionLimiter;
 use crate::net::listen::set_peer_socket_options;
@@ -287,11 +287,8 @@ fn advertised_addresses(hello: &InitialMessage, source: Option<IpAddr>) -> Vec<H
     let address = |text: &String| {
         let (host, port) = text.rsplit_once(':')?;
         let host = host.trim_matches(['[', ']']);
-        let is_wildcard = host
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_unspecified());
         let port = port.parse().ok().filter(|port| *port != 0)?;
-        let host = match is_wildcard {
+        let host = match is_wildcard(host) {
             true => source?.to_canonical().to_string(),
             false => host.to_owned(),
         };

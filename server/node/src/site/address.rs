@@ -4,8 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use zk_core::site::hosts::is_wildcard;
-use zk_wire::membership::HostPort;
+use zk_wire::membership::{HostPort, is_wildcard};
 
 use crate::net::connect;
 

@@ -128,8 +128,7 @@ impl ServerSpec {
     /// can dial that.
     #[must_use]
     pub fn has_wildcard_host(&self) -> bool {
-        let address = self.host.parse::<std::net::IpAddr>();
-        address.is_ok_and(|address| address.is_unspecified())
+        super::is_wildcard(&self.host)
     }
 
     /// Returns all addresses of the server's quorum port.

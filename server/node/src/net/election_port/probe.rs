@@ -32,7 +32,7 @@ pub(super) const PROBE_SID: Sid = Sid(i64::MIN + 1);
 /// A server requests a dial-back under this id minus its own. Apache numbers anonymous observers from -1 downwards.
 const DIAL_BACK_SID_BASE: i64 = -1_000_000;
 
-/// Time for which a server that has answered a probe waits for the caller's message.
+/// After it answers a probe, a server waits this long for the caller's follow-up message on the same connection.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of the tests on one election port.
