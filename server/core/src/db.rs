@@ -252,6 +252,11 @@ impl Database {
         self.session_table.ephemerals_of(session)
     }
 
+    /// Whether the session owns an ephemeral znode, and so may hold a lock.
+    pub(crate) fn owns_ephemerals(&self, session: SessionId) -> bool {
+        self.ephemerals_of(session).next().is_some()
+    }
+
     /// Lengths of the paths of a session's ephemeral nodes, without allocating the paths.
     pub(crate) fn ephemeral_path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
         self.session_table.path_lens(session)

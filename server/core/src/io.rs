@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 use zk_wire::client::{ConnectRequest, OpCode, Request, RequestHeader};
 use zk_wire::election::Notification;
 use zk_wire::quorum::Packet;
@@ -593,7 +592,5 @@ pub type Outputs = Vec<Output>;
 /// Returns the value with which the process that has this `PeerConfig::seed` answers a probe. It does not reveal the seed.
 #[must_use]
 pub fn probe_answer(seed: u64) -> u64 {
-    let hash = Sha256::digest(seed.to_be_bytes());
-    let bytes = hash.iter().take(8);
-    bytes.fold(0, |answer, byte| answer << 8 | u64::from(*byte))
+    crate::hash::sha256_u64(&[&seed.to_be_bytes()])
 }

@@ -27,6 +27,7 @@ pub mod db;
 mod dialect;
 mod election;
 mod ensemble;
+mod hash;
 mod heartbeat;
 pub mod io;
 mod local;

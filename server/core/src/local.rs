@@ -73,7 +73,8 @@ use snapshots::SnapshotSchedule;
 pub(crate) struct Local {
     pub(crate) cfg: PeerConfig,
     pub(crate) ensemble: Ensemble,
-    /// The version of the config in the data, if this server has started with other addresses for it.
+    /// The version of the recovered config, if `zoo.cfg` gave its members other addresses than the data has. The
+    /// config files are not rewritten for this version.
     readdressed_version: Option<i64>,
     pub(crate) db: Database,
     /// Whether `db` is only an outline of the state (`local/memory.rs`).

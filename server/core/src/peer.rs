@@ -35,9 +35,10 @@ use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::role_change::RoleChange;
 use crate::request::clients::NewClient;
+use crate::status::TransferRefusal;
 use crate::status::{ElectionCause, PeerEvent, Phase};
 use crate::time::{Mono, Now};
-use crate::zab::leader::{Leading, RoleOver, TransferRefusal};
+use crate::zab::leader::{Leading, RoleOver};
 
 use role::Role;
 
@@ -455,16 +456,15 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let refusal = match &mut self.role {
+        let reason = match &mut self.role {
             Role::Leading(leading) => {
-                match leading.begin_transfer(to, cause, timeout_ms, &self.local, now) {
-                    Ok(()) => return leading.start_transfer(&mut self.local, now, out),
+                match leading.begin_transfer(to, cause, timeout_ms, &mut self.local, now, out) {
+                    Ok(role) => return role,
                     Err(refusal) => refusal,
                 }
             }
             Role::Draining | Role::Looking(_) | Role::Learner(_) => TransferRefusal::NotLeader,
         };
-        let reason = refusal.to_string();
         out.push(Output::Event(PeerEvent::TransferRefused { reason }));
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 mod blocker;
 mod event;
+mod transfer_refusal;
 
 use zk_wire::client::keeper::FeatureFlags;
 use zk_wire::election::ServerState;
@@ -19,10 +20,7 @@ pub use event::{
     ClientLimit, ElectionCause, EnsembleNameCheck, FlowEvent, HoldEndReason, KeeperWrites,
     Oversized, PeerEvent, SyncKind, Wait,
 };
-
-/// The reason of [`PeerEvent::TransferRefused`] if a quorum can reach no successor. A later request may succeed.
-pub const NO_REACHABLE_SUCCESSOR: &str = "no quorum has connected to a successor in time; a voter may be slow, or a name may still resolve to \
-     an old address";
+pub use transfer_refusal::TransferRefusal;
 
 /// The Zab phase that a server is in (Apache's `QuorumPeer.ZabState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

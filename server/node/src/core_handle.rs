@@ -12,6 +12,7 @@ use quorate_observability::published::PublishedStatus;
 use quorate_process::clock::{Clock, ms};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::timeout;
+use zk_core::status::TransferRefusal;
 use zk_core::{ElectionCause, Input, Status};
 use zk_wire::Sid;
 use zk_wire::membership::Membership;
@@ -27,7 +28,18 @@ const REFRESH_LIMIT: Duration = Duration::from_millis(200);
 const TRANSFER_MARGIN: Duration = Duration::from_secs(1);
 
 /// The result of a leadership transfer: the new leader's id, or the reason for the failure.
-pub type TransferResult = Result<Sid, String>;
+pub type TransferResult = Result<Sid, TransferError>;
+
+/// The reason why the leadership was not transferred.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub enum TransferError {
+    /// The transfer did not begin.
+    #[error(transparent)]
+    Refused(TransferRefusal),
+    /// The transfer was aborted, or its result is unknown.
+    #[error("{0}")]
+    Failed(&'static str),
+}
 
 /// The result of a request to let this server vote with an empty data directory, to bootstrap a new ensemble. `Ok` once
 /// the right to vote is durable or if the server already had it, otherwise the reason for the refusal.
@@ -145,16 +157,17 @@ impl CoreHandle {
             cause: ElectionCause::Transfer,
         };
         if !self.queries.send_input(input).await {
-            return Err("the server is shutting down".into());
+            return Err(TransferError::Failed("the server is shutting down"));
         }
         // The limit applies to the search for a successor, and again to the handover.
         match timeout(2 * time_limit + TRANSFER_MARGIN, outcomes.changed()).await {
-            Ok(Ok(())) => outcomes
-                .borrow()
-                .clone()
-                .unwrap_or_else(|| Err("the result is unknown".into())),
-            Ok(Err(_)) => Err("the server is shutting down".into()),
-            Err(_) => Err("another election ended this server's leadership".into()),
+            Ok(Ok(())) => {
+                (*outcomes.borrow()).unwrap_or(Err(TransferError::Failed("the result is unknown")))
+            }
+            Ok(Err(_)) => Err(TransferError::Failed("the server is shutting down")),
+            Err(_) => Err(TransferError::Failed(
+                "another election ended this server's leadership",
+            )),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Extends this server's timeline when it begins to lead, and replaces it when it follows another leader.
 
-use sha2::{Digest, Sha256};
 use zk_wire::recovery::SetAside;
 use zk_wire::timeline::{Fork, ForkKind, Lineage, Term, Timeline};
 use zk_wire::{Epoch, Zxid};
@@ -23,7 +22,7 @@ impl Local {
         let mut timeline = self.custody.timeline().clone();
         timeline.truncate(self.log.last());
         timeline.yielded = None;
-        // This attempt may fail, so it must not change who is new.
+        // The term may never be established, so a voter that has not been synchronized yet must keep counting as new.
         timeline.voters = self.ensemble.committed_voters() - &self.new_voters();
         timeline.keeper_voters = self.keeper_voters();
         let (id, base) = (self.term_id(epoch), timeline.last_txn(self.log.last()));
@@ -89,14 +88,11 @@ impl Local {
 
     /// Derives a unique id from the seed of this process, which leads an epoch at most once.
     fn term_id(&self, epoch: Epoch) -> u64 {
-        let hash = Sha256::new()
-            .chain_update(self.cfg.seed.to_be_bytes())
-            .chain_update(self.cfg.sid.0.to_be_bytes())
-            .chain_update(epoch.0.to_be_bytes())
-            .finalize();
-        hash.iter()
-            .take(8)
-            .fold(0, |id, byte| id << 8 | u64::from(*byte))
+        crate::hash::sha256_u64(&[
+            &self.cfg.seed.to_be_bytes(),
+            &self.cfg.sid.0.to_be_bytes(),
+            &epoch.0.to_be_bytes(),
+        ])
     }
 
     /// Returns the timeline of this server after the leader of `offer` has synchronized it.

@@ -8,6 +8,7 @@ use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 use zk_wire::{SessionId, Sid, Zxid};
 
+use super::transfer_refusal::TransferRefusal;
 use super::{ElectionStatus, Phase, Synchronization};
 use crate::audit::AuditEntry;
 use crate::capacity::Resource;
@@ -352,7 +353,7 @@ pub enum PeerEvent {
     /// A requested leadership transfer was refused and never started.
     TransferRefused {
         /// The reason why the transfer was refused.
-        reason: String,
+        reason: TransferRefusal,
     },
     /// The successful reply to [`crate::Input::Bootstrap`]: this server has recorded on disk that its empty history is
     /// not the result of data loss, so it may vote.

@@ -31,7 +31,7 @@ impl Capabilities {
         let sessions = info.instance.is_some() && !cfg.like_apache;
         Self {
             sessions,
-            timeline: sessions && info.has_timeline(),
+            timeline: Self::has_timeline(info, cfg),
             transfer: info.supports_transfer,
             probes: sessions && info.supports_probes,
             heartbeats: info.supports_heartbeats,
@@ -40,5 +40,10 @@ impl Capabilities {
             unlogged_refusals: info.accepts_no_room,
             keeper: info.supports_keeper && cfg.keeper.is_some(),
         }
+    }
+
+    /// Whether both sides support timelines. The leader needs this before it admits the learner.
+    pub(crate) fn has_timeline(info: &LearnerInfo, cfg: &PeerConfig) -> bool {
+        info.instance.is_some() && !cfg.like_apache && info.has_timeline()
     }
 }

@@ -69,7 +69,6 @@ use successor::SuccessorSearch;
 use sync_pacing::SyncPacing;
 use touch_reports::TouchReports;
 use transfer::Transfer;
-pub(crate) use transfer::TransferRefusal;
 use witnesses::Witnesses;
 
 /// The time in which a quorum must connect on the first attempt, in ms.

@@ -2,7 +2,7 @@
 
 use zk_core::PeerEvent;
 use zk_core::config::ClientLimits;
-use zk_core::status::NO_REACHABLE_SUCCESSOR;
+use zk_core::status::TransferRefusal;
 
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, three, write};
@@ -170,7 +170,7 @@ fn leadership_goes_to_a_voter_that_a_quorum_can_reach() {
     c.transfer(3, Some(2));
     write(&mut c, 1, "/during-the-search");
     c.run(5000);
-    let reason = NO_REACHABLE_SUCCESSOR.to_owned();
+    let reason = TransferRefusal::NoReachableSuccessor;
     assert!(
         c.events
             .contains(&(3, PeerEvent::TransferRefused { reason }))

@@ -402,7 +402,7 @@ fn transfer_to_an_unsynced_voter_is_refused_and_the_leader_keeps_serving() {
     c.kill(1);
     c.transfer(3, Some(1));
     assert_eq!(c.leader(), Some(3));
-    let refused = "server 1 is not a voter in sync with the leader";
+    let refused = "UnfitSuccessor(Sid(1))";
     assert!(c.trace.iter().any(|s| s.contains(refused)));
     c.send(3, three, 1, create("/a", 0));
     assert_eq!(c.headers(three), [(1, 0)]);

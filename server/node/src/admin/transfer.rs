@@ -40,7 +40,7 @@ pub(super) async fn post(
     };
     let outcome = TransferReply {
         leader: outcome.as_ref().ok().map(|sid| sid.0),
-        error: outcome.err(),
+        error: outcome.err().map(|error| error.to_string()),
     };
     (status, Json(outcome)).into_response()
 }

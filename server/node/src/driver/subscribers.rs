@@ -8,7 +8,7 @@ use quorate_process::shutdown::RestartSignal;
 use zk_core::PeerEvent;
 
 use crate::context::ServerContext;
-use crate::core_handle::{CoreHandle, NewerConfig};
+use crate::core_handle::{CoreHandle, NewerConfig, TransferError};
 
 /// The receivers of the core's events outside the driver.
 #[derive(Debug)]
@@ -27,12 +27,16 @@ impl Subscribers {
         reason = "the others have no subscriber"
     )]
     pub(super) fn notify(&self, context: &ServerContext, event: &PeerEvent) {
-        let end_transfer = |result| drop(self.core.transfers.send_replace(Some(result)));
+        let end_transfer = |result| _ = self.core.transfers.send_replace(Some(result));
         let end_bootstrap = |result| drop(self.core.bootstrap_result.send_replace(Some(result)));
         match event {
             PeerEvent::Transferred { to } => end_transfer(Ok(*to)),
-            PeerEvent::TransferFailed { reason } => end_transfer(Err((*reason).to_owned())),
-            PeerEvent::TransferRefused { reason } => end_transfer(Err(reason.clone())),
+            PeerEvent::TransferFailed { reason } => {
+                end_transfer(Err(TransferError::Failed(reason)))
+            }
+            PeerEvent::TransferRefused { reason } => {
+                end_transfer(Err(TransferError::Refused(*reason)))
+            }
             PeerEvent::Bootstrapped => end_bootstrap(Ok(())),
             PeerEvent::BootstrapRefused { reason } => end_bootstrap(Err(reason.clone())),
             PeerEvent::LossAccepted(result) => {

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
-use zk_core::status::NO_REACHABLE_SUCCESSOR;
+use zk_core::status::TransferRefusal;
 use zk_core::{Input, Status};
-use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
-use crate::core_handle::CoreHandle;
+use crate::core_handle::{CoreHandle, TransferError, TransferResult};
 
 /// Timeout of the leadership transfer before a leader shuts down.
 const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -61,14 +60,15 @@ pub async fn before_stop(core: &CoreHandle) {
 }
 
 /// Transfers the leadership. This server keeps leading while a quorum can reach no successor, up to `REACHABLE_MAX`.
-async fn transfer_once_reachable(core: &CoreHandle) -> Result<Sid, String> {
+async fn transfer_once_reachable(core: &CoreHandle) -> TransferResult {
     let began = Instant::now();
     loop {
         let result = core
             .transfer_leadership(None, SHUTDOWN_TRANSFER_TIMEOUT)
             .await;
         match &result {
-            Err(why) if why == NO_REACHABLE_SUCCESSOR && began.elapsed() < REACHABLE_MAX => {}
+            Err(TransferError::Refused(TransferRefusal::NoReachableSuccessor))
+                if began.elapsed() < REACHABLE_MAX => {}
             _ => return result,
         }
     }

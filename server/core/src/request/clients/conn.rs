@@ -140,11 +140,6 @@ pub(super) struct Conn {
     pub(super) behind_read: Option<Vec<(FrameKind, ReplyFrame)>>,
 }
 
-/// Whether `session` owns an ephemeral znode.
-pub(super) fn holds_lock(db: &Database, session: SessionId) -> bool {
-    db.ephemerals_of(session).next().is_some()
-}
-
 impl Conn {
     /// Whether the connection speaks Keeper's dialect.
     pub(super) fn is_keeper(&self) -> bool {
@@ -153,7 +148,7 @@ impl Conn {
 
     /// Whether a lock holder has unsent frames, which may not be delivered after the connection's close.
     pub(super) fn has_backlog_under_lease(&self, db: &Database) -> bool {
-        self.account.is_behind() && holds_lock(db, self.session)
+        self.account.is_behind() && db.owns_ephemerals(self.session)
     }
 
     /// Whether adding `ids` keeps the connection's identities within `IDENTITIES_MAX` and `bytes_max`.

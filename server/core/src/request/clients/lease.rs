@@ -29,7 +29,6 @@ use std::collections::{BTreeSet, VecDeque};
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
-use super::conn::holds_lock;
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
@@ -276,7 +275,7 @@ impl Clients {
     pub(crate) fn renew_during_handshake(&mut self, db: &Database, id: ConnId) {
         if let Some(conn) = self.conns.get(&id)
             && logged_grace_ms(db, conn.session, conn.timeout_ms) > 0
-            && holds_lock(db, conn.session)
+            && db.owns_ephemerals(conn.session)
         {
             self.renewals.request(id, 0, self.now);
         }
@@ -326,7 +325,7 @@ impl Clients {
             let is_in_grace = lease.has_left_with_grace(LAPSED + 1, timeout_ms, now);
             if now < lapses_at {
                 self.renewals.schedule_check(id, lease, lapses_at);
-            } else if is_cut_off || is_active && !is_in_grace && holds_lock(db, conn.session) {
+            } else if is_cut_off || is_active && !is_in_grace && db.owns_ephemerals(conn.session) {
                 self.reset(id, "the leader did not confirm its session in time", out);
             } else if !is_in_grace && has_backlog {
                 self.reset(id, "it has unread replies or notifications, and has been silent for most of its session timeout", out);
@@ -363,7 +362,7 @@ impl Clients {
         let is_ping = kind == FrameKind::PingReply;
         let is_allowed = !lease.is_withholding()
             && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, self.now)
-                || !holds_lock(db, conn.session));
+                || !db.owns_ephemerals(conn.session));
         if is_allowed {
             return true;
         }
@@ -505,7 +504,7 @@ impl Clients {
                 continue;
             };
             if !all_alive && !lease.has_left(DRIFT, conn.timeout_ms, now) {
-                if holds_lock(db, conn.session) {
+                if db.owns_ephemerals(conn.session) {
                     self.reset(id, "its session may have expired", out);
                     continue;
                 }
@@ -517,7 +516,7 @@ impl Clients {
             lease.grace_until = lease.grace_until.max(Some(valid_until.plus(grace_ms)));
             lease.renewing_since.take_if(|at| *at == sent_at);
             if !lease.has_left_with_grace(RESERVE, conn.timeout_ms, now)
-                && holds_lock(db, conn.session)
+                && db.owns_ephemerals(conn.session)
             {
                 // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close
                 // the connection: the reconnect restarts the session timeout.

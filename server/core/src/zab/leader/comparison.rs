@@ -147,11 +147,8 @@ impl Leading {
         let b = self.stage.broadcast();
         let to = voters.max_by_key(|sid| b.map(|b| b.acked_by(*sid)));
         let timeout_ms = local.ticks(local.cfg.sync_limit);
-        self.begin_transfer(to, ElectionCause::Transfer, timeout_ms, local, now)
-            .map_err(|why| {
-                RoleOver(format!("its data differs from that of a quorum, and {why}"))
-            })?;
-        self.continue_transfer(local, out)
+        self.begin_transfer(to, ElectionCause::Transfer, timeout_ms, local, now, out)
+            .map_err(|why| RoleOver(format!("its data differs from that of a quorum, and {why}")))?
     }
 
     /// Reports a digest comparison that has reached its deadline without a quorum agreeing.

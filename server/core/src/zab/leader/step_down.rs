@@ -103,11 +103,8 @@ impl Leading {
             out.push(Output::Event(PeerEvent::DiskTooSlow { state }));
             let timeout_ms = TRANSFER_MAX_MS.min(local.disk_stall_ms());
             let cause = ElectionCause::Transfer;
-            if self
-                .begin_transfer(None, cause, timeout_ms, local, now)
-                .is_ok()
-            {
-                return self.start_transfer(local, now, out);
+            if let Ok(role) = self.begin_transfer(None, cause, timeout_ms, local, now, out) {
+                return role;
             }
         }
         Err(fail("its disk is too slow".into(), local, out))

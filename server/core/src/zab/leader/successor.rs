@@ -9,12 +9,11 @@ use std::collections::BTreeSet;
 use zk_wire::Sid;
 use zk_wire::quorum::{Packet, TransferPacket as Step};
 
+use super::Leading;
 use super::link::Link;
-use super::transfer::Transfer;
-use super::{Leading, RoleOver};
 use crate::io::{Output, Outputs, probe_answer};
 use crate::local::Local;
-use crate::status::{ElectionCause, NO_REACHABLE_SUCCESSOR, PeerEvent};
+use crate::status::{ElectionCause, TransferRefusal};
 use crate::time::{Mono, Now};
 
 /// Time in ms between two rounds of probes. In the first round, only the best candidate is accepted.
@@ -25,8 +24,8 @@ const PROBE_INTERVAL_MS: u64 = 300;
 pub(super) struct SuccessorSearch {
     /// The only acceptable successor, if the request names one.
     wanted: Option<Sid>,
-    cause: ElectionCause,
-    timeout_ms: u64,
+    pub(super) cause: ElectionCause,
+    pub(super) timeout_ms: u64,
     began_at: Mono,
     probe_at: Mono,
     /// Each voter, with a candidate that it has reached.
@@ -48,6 +47,11 @@ impl SuccessorSearch {
             probe_at: now,
             reached: BTreeSet::new(),
         }
+    }
+
+    /// Records that `voter` has opened a connection to `candidate`.
+    pub(super) fn record(&mut self, voter: Sid, candidate: Sid) {
+        self.reached.insert((voter, candidate));
     }
 
     fn fails_at(&self) -> Mono {
@@ -82,8 +86,11 @@ impl Leading {
         sid == self.me || links.any(|(voter, link)| voter == sid && link.capabilities.probes)
     }
 
-    /// Whether a quorum can follow `candidate`. A request without a target may precede this server's stop, so then it counts
-    /// only if the followers are no quorum. Apache servers and earlier releases can neither send nor answer a probe.
+    /// Whether a quorum of voters has reached `candidate`. Apache servers and earlier releases cannot send or answer a
+    /// probe, so they count as having reached it.
+    ///
+    /// A request without a target may come from this server's shutdown. This server is then left out of the quorum,
+    /// unless the followers alone are too few.
     fn is_reachable(&self, candidate: Sid, search: &SuccessorSearch, local: &Local) -> bool {
         let mut voters: Vec<Sid> = self.voter_links(local).map(|(sid, _)| sid).collect();
         if search.wanted.is_some() || !local.ensemble.is_quorum(voters.iter().copied()) {
@@ -98,58 +105,31 @@ impl Leading {
         local.ensemble.is_quorum(voters)
     }
 
-    /// Records that the voter `from` has reached `candidate`.
-    pub(crate) fn reached(
-        &mut self,
-        from: Sid,
-        candidate: Sid,
-        local: &mut Local,
+    /// Returns a successor that a quorum has reached. If there is none yet, repeats the probes when they are due.
+    pub(super) fn find_successor(
+        &self,
+        search: &mut SuccessorSearch,
+        local: &Local,
         now: Now,
         out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        let are_voters = local.ensemble.is_voter(from) && local.ensemble.is_voter(candidate);
-        let Some(search) = self.search.as_mut().filter(|_| are_voters) else {
-            return Ok(());
-        };
-        search.reached.insert((from, candidate));
-        self.continue_search(local, now, out)
-    }
-
-    /// Starts the transfer if a successor is found. Otherwise repeats the probes, or gives up when the time is over.
-    pub(super) fn continue_search(
-        &mut self,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        let Some(mut search) = self.search.take() else {
-            return Ok(());
-        };
+    ) -> Result<Option<Sid>, TransferRefusal> {
         let candidates = self.candidates(search.wanted, local);
         let is_over = search.fails_at() <= now.mono;
         let accepts_any = is_over || search.began_at.plus(PROBE_INTERVAL_MS) <= now.mono;
         let accepted = if accepts_any { candidates.len() } else { 1 };
         let mut accepted = candidates.iter().copied().take(accepted);
-        let found = accepted.find(|sid| self.is_reachable(*sid, &search, local));
-        if let Some(to) = found {
-            self.transfer = Some(Transfer::new(
-                to,
-                search.cause,
-                now.mono.plus(search.timeout_ms),
-            ));
-            return self.continue_transfer(local, out);
+        let found = accepted.find(|sid| self.is_reachable(*sid, search, local));
+        if found.is_some() {
+            return Ok(found);
         }
         if is_over {
-            let reason = NO_REACHABLE_SUCCESSOR.to_owned();
-            out.push(Output::Event(PeerEvent::TransferRefused { reason }));
-            return Ok(());
+            return Err(TransferRefusal::NoReachableSuccessor);
         }
         if search.probe_at <= now.mono {
             search.probe_at = now.mono.plus(PROBE_INTERVAL_MS);
-            self.send_probes(&candidates, &search, local, out);
+            self.send_probes(&candidates, search, local, out);
         }
-        self.search = Some(search);
-        Ok(())
+        Ok(None)
     }
 
     fn send_probes(

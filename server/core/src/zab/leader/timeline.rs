@@ -24,7 +24,7 @@ impl Leading {
     ) {
         if let Some(link) = self.links.get_mut(&id) {
             // The other capabilities apply only once the learner is admitted.
-            link.capabilities.timeline = Capabilities::negotiate(info, false, &local.cfg).timeline;
+            link.capabilities.timeline = Capabilities::has_timeline(info, &local.cfg);
             link.lineage = info.instance.and_then(|instance| instance.lineage);
         }
         if self.epoch().is_some() {

@@ -27,33 +27,12 @@ use crate::election::{ElectionMemory, Successor};
 use crate::ensemble::Ensemble;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::status::{ElectionCause, PeerEvent};
+use crate::status::{ElectionCause, PeerEvent, TransferRefusal};
 use crate::time::{Mono, Now};
 
 /// Maximum number of requests that the leader queues during a leadership transfer. The transfer is aborted if more
 /// arrive.
 const TRANSFER_BACKLOG_MAX: usize = 20_000;
-
-/// The reason why a leadership transfer cannot begin.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TransferRefusal {
-    #[error("this server is not the leader")]
-    NotLeader,
-    #[error("this server does not serve as the leader yet")]
-    NotEstablished,
-    #[error("there is no other server")]
-    Standalone,
-    #[error(
-        "leadership transfer is turned off on this server; set quorate.leadershipTransfer=true"
-    )]
-    Disabled,
-    #[error("a leadership transfer is already in progress")]
-    InProgress,
-    #[error("server {0} is not a voter in sync with the leader")]
-    UnfitSuccessor(Sid),
-    #[error("no other voter is in sync")]
-    NoSuccessor,
-}
 
 /// The stage of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +53,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    pub(super) fn new(to: Sid, cause: ElectionCause, deadline: Mono) -> Self {
+    fn new(to: Sid, cause: ElectionCause, deadline: Mono) -> Self {
         Self {
             to,
             cause,
@@ -89,16 +68,17 @@ impl Transfer {
 }
 
 impl Leading {
-    /// Begins a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. The caller
-    /// must then call [`Self::start_transfer`], which may end the role at once.
+    /// Begins a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. Unless it
+    /// is refused, returns the result of its first step, which may end the role at once.
     pub(crate) fn begin_transfer(
         &mut self,
         to: Option<Sid>,
         cause: ElectionCause,
         timeout_ms: u64,
-        local: &Local,
+        local: &mut Local,
         now: Now,
-    ) -> Result<(), TransferRefusal> {
+        out: &mut Outputs,
+    ) -> Result<Result<(), RoleOver>, TransferRefusal> {
         if self.stage.broadcast().is_none() {
             return Err(TransferRefusal::NotEstablished);
         }
@@ -121,23 +101,49 @@ impl Leading {
         // A quorum already reaches this server. A leader with wrong data must stop proposing, wherever the role goes.
         if best == self.me || local.integrity.is_outvoted() {
             self.transfer = Some(Transfer::new(best, cause, now.mono.plus(timeout_ms)));
-        } else {
-            self.search = Some(SuccessorSearch::new(to, cause, timeout_ms, now.mono));
+            return Ok(self.continue_transfer(local, out));
         }
-        Ok(())
+        self.search = Some(SuccessorSearch::new(to, cause, timeout_ms, now.mono));
+        Ok(self.continue_search(local, now, out))
     }
 
-    /// Takes the first step of the transfer that has just begun.
-    pub(crate) fn start_transfer(
+    /// Records that the voter `from` has reached `candidate`.
+    pub(crate) fn reached(
+        &mut self,
+        from: Sid,
+        candidate: Sid,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        let are_voters = local.ensemble.is_voter(from) && local.ensemble.is_voter(candidate);
+        let Some(search) = self.search.as_mut().filter(|_| are_voters) else {
+            return Ok(());
+        };
+        search.record(from, candidate);
+        self.continue_search(local, now, out)
+    }
+
+    /// Advances the search for a successor, and starts the handover once one is found.
+    pub(super) fn continue_search(
         &mut self,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        match self.search.is_some() {
-            true => self.continue_search(local, now, out),
-            false => self.continue_transfer(local, out),
+        let Some(mut search) = self.search.take() else {
+            return Ok(());
+        };
+        match self.find_successor(&mut search, local, now, out) {
+            Ok(Some(to)) => {
+                let deadline = now.mono.plus(search.timeout_ms);
+                self.transfer = Some(Transfer::new(to, search.cause, deadline));
+                return self.continue_transfer(local, out);
+            }
+            Ok(None) => self.search = Some(search),
+            Err(reason) => out.push(Output::Event(PeerEvent::TransferRefused { reason })),
         }
+        Ok(())
     }
 
     pub(super) fn is_transferring(&self) -> bool {
@@ -345,9 +351,7 @@ impl Leading {
         }
         let timeout_ms = local.ticks(local.cfg.sync_limit);
         let (to, cause) = (Some(self.me), ElectionCause::RollOver);
-        match self.begin_transfer(to, cause, timeout_ms, local, now) {
-            Ok(()) => self.continue_transfer(local, out),
-            Err(_) => Ok(()),
-        }
+        self.begin_transfer(to, cause, timeout_ms, local, now, out)
+            .unwrap_or(Ok(()))
     }
 }
