@@ -25,6 +25,7 @@ mod context;
 pub mod controller;
 mod events;
 mod execute;
+mod lag_poll;
 pub mod membership;
 #[cfg(test)]
 mod model;
@@ -103,7 +104,9 @@ async fn run_stages<M: Members>(
         Ok(ensemble) => ensemble,
         Err(invalid) => return report::blocked(context, &object, invalid.into()).await,
     };
+    let earlier_commits = context.cache.commits(&ensemble.home(), (context.clock)());
     let mut observed = observe::cluster(&context.client, &context.members, &ensemble).await?;
+    observed.earlier_commits = earlier_commits;
     observed.remembered_files = context.cache.files(&ensemble.home());
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let survey = observe::site::add_survey(&context.members, &credential, &ensemble, &mut observed);

@@ -281,6 +281,9 @@ pub(crate) fn voter(
             epoch: 1,
             history: History::Whole,
             zxid_logged: Zxid::from_u64(0x1_0000_0005),
+            zxid_committed: Zxid::from_u64(0x1_0000_0005),
+            disk_lag_txns: 0,
+            disk_lag_ms: 0,
             restored: None,
             migration: None,
             config: ReportedConfig {

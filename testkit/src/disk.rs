@@ -91,6 +91,10 @@ impl Mount {
         let inodes = Inodes::new(backing.path())?;
         let mut config = Config::default();
         config.n_threads = Some(threads);
+        // A server in a pod runs as another user. Only root may admit those.
+        if rustix::process::geteuid().is_root() {
+            config.acl = fuser::SessionACL::All;
+        }
         Ok(Self {
             _session: fuser::spawn_mount(Mirror { inodes, behavior }, mount_point, &config)?,
             _backing: backing,

@@ -25,6 +25,7 @@ mod faults;
 mod hardened;
 mod idle;
 mod issuers;
+mod lag;
 mod leaderless;
 mod listeners;
 mod lock_holder;

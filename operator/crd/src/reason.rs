@@ -70,6 +70,7 @@ reasons! {
         NoNodeFits "the pod cannot be scheduled" => "uncordon a drained node, add capacity, or change resources, tolerations or `voters.spread`. If its volume is on a lost node, run the command in the message";
         PodNotStopping "a deleted pod has outlasted its grace period, usually because its node is down" => "bring the node back, or force-delete the pod once the node is off";
         VotersUnavailable "a voter has not been ready for two minutes" => "look at its pod and node";
+        VoterLagging "a voter has been more than a second behind the quorum for two minutes. `Ready` has this reason after ten seconds, and `DisruptionSafe` at once" => "[repair its disk or its network](../runbooks/ZkVoterSyncLag.md). Until then, [no other voter is stopped](../kubernetes/change.md#a-voter-that-lags)";
         ObserversUnavailable "an observer has not been ready for two minutes" => "the same";
         DeadlineExceeded "a pod has not been ready for ten minutes. Restarts have stopped" => "fix the cause, or revert the change";
         VoterReplaced "a replacement has the vote of an unavailable voter" => "[bring the node back, or delete the pod](../kubernetes/change.md#replace-a-voter-whose-node-is-lost)";
@@ -148,6 +149,7 @@ reasons! {
     `DisruptionSafe` is also False, with the reason of `Degraded`, while a server could not start again." {
         OneVoterMayLeave "one voter can stop";
         NoVoterMayLeave "a voter is away or stopping, and the quorum needs the others" => "wait before you drain a node";
+        VoterOutOfSync "a voter does not follow the leader" => "wait, or repair the server in the message";
         SingleVoter "there is only one voter" => "set `voters.replicas` to 3";
         NewSpecUntried "a recreated voter would be the second one with a spec that none has tried" => "wait";
         NewSpecFails "a recreated voter would get a spec that fails" => "correct or revert the spec";
@@ -167,7 +169,6 @@ reasons! {
     standby is `Ready`." {
         Movable "votes can move to and from this site";
         NotJoined "this site has not joined an ensemble" => "repair the seeds that the message names. In the first site of a new ensemble, run `kubectl quorate site bootstrap`";
-        VoterOutOfSync "a voter does not follow the leader" => "wait, or repair the server in the message";
         Reconfiguring "a reconfiguration is in progress" => "wait";
         Unreachable "a member cannot be reached" => "open [the address and port](../sites/set-up.md#network) in the message";
         StaticMembers "a server ignores reconfigurations" => "[enable reconfiguration](../migrate/from-machines.md#static-members) on it";

@@ -160,6 +160,19 @@ pub struct ZkEnsembleStatus {
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["serverId"]))]
     pub members: Vec<Member>,
+    /// The voters, of any site, that follow the leader but are more than a second behind the quorum.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lagging_voters: Vec<LaggingVoter>,
+}
+
+/// A voter that does not keep up with the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LaggingVoter {
+    /// Server id of the voter.
+    pub server_id: u8,
+    /// Time since which the voter has lagged at every observation.
+    pub since: Time,
 }
 
 /// The operator that manages an ensemble. Other operators do not modify the ensemble.

@@ -17,7 +17,7 @@ use kube::runtime::watcher;
 use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 
 use super::build::MANAGED_BY_SELECTOR;
-use super::{Context, balance, reconcile, tenant};
+use super::{Context, balance, lag_poll, reconcile, tenant};
 use crate::error::{ReconcileError, with_timeout};
 use crate::members::Members;
 use crate::scope::{Scope, api};
@@ -98,6 +98,10 @@ async fn run_in<M: Members + Clone>(
         .watches(api::<Pod>(client, namespace), managed, |pod| {
             ensemble_of(&pod)
         })
+        .reconcile_on(lag_poll::triggers(
+            state.context.clone(),
+            namespace.map(str::to_owned),
+        ))
         .graceful_shutdown_on(shutdown)
         .run(run_one, back_off, state)
         .for_each(|result| {

@@ -7,16 +7,17 @@
 //! - The nodes: `kubelet`, `mounts`, and `settings` for the way in which a server reads its files.
 //! - The operator's view of the servers: `members`. The source of a migration: `old_ensemble`.
 //! - The applications: `clients` for their connections, `tenants` for their znodes.
-//! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `journal`.
+//! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `conditions`, `journal`.
 //! - Control over a reconcile in progress: `tap`, `mutants`.
 //!
-//! Left out: watches, the resources of nodes, DNS, evictions, the CRD's validation rules, TLS handshakes and damaged disks.
+//! Left out: watches, the resources of nodes, DNS, the CRD's validation rules, TLS handshakes and damaged disks.
 
 pub(super) mod admission;
 pub(super) mod api;
 pub(super) mod api_faults;
 mod clients;
 pub(super) mod cluster;
+mod conditions;
 mod garbage;
 mod invariants;
 pub(super) mod issuer;
@@ -158,6 +159,7 @@ impl World {
         // The second step lets every server follow a leader that the first one has elected.
         zab.step(100);
         zab.step(100);
+        zab.keep_writing();
         for cluster in clusters {
             cluster.report_pods(zab, 100);
         }

@@ -6,6 +6,7 @@
 
 mod admission_policy;
 mod changes;
+pub(super) mod commits;
 mod containers;
 mod exports;
 mod exposure;
@@ -95,6 +96,8 @@ pub struct Observed {
     pub config_files: BTreeMap<String, FileSettings>,
     /// The files of this operator process's last plan, from which a deleted or edited ConfigMap is repaired.
     pub remembered_files: BTreeMap<String, FileSettings>,
+    /// The leader's last commits at this operator process's earlier observations, newest first.
+    pub earlier_commits: Vec<commits::EarlierCommit>,
     /// The last pod template on which a voter ran stably, from the ConfigMap.
     pub proven: Option<StoredTemplate>,
     /// The Secrets and ConfigMaps with which a pod of a desired, current or proven template cannot start.

@@ -6,7 +6,7 @@ use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 use super::context::{Context, write_status};
 use super::observe::Observed;
-use super::plan::Plan;
+use super::plan::{Plan, REQUEUE_IDLE};
 use super::validate::ValidatedEnsemble;
 use super::{events, status};
 use crate::error::ReconcileError;
@@ -52,9 +52,14 @@ pub(super) async fn decisions<'a, M: Members>(
     (ensemble.formation, ensemble.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
     let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
     let object = write_status(context, object, &status).await?;
-    context
-        .cache
-        .record_files(ensemble.home(), plan.pins.files.clone());
+    let cache = &context.cache;
+    cache.record_files(ensemble.home(), plan.pins.files.clone());
+    if let Some(zxid) = plan.committed {
+        cache.record_commit(ensemble.home(), planned_at, zxid);
+    }
+    let leader = plan.leader.filter(|_| plan.requeue_after == REQUEUE_IDLE);
+    let leader = leader.and_then(|id| observed.voters.get(&id)?.ip);
+    cache.record_resting_leader(ensemble.home(), leader);
     let known = previous.as_ref().and_then(|s| s.recovery.as_ref());
     if let Some(decided) = status.recovery.as_ref().filter(|new| Some(*new) != known) {
         events::publish_recovery(&context.recorder, &object, decided).await;

@@ -16,7 +16,8 @@
 //! records the state, applies the objects, and only then executes the step.
 //!
 //! While a migration is in progress, `migration.rs` moves the votes. Otherwise `peer_tls.rs` advances the TLS phase if it
-//! can, `quorum.rs` derives the leader and the membership from the servers' reports, and three stages follow.
+//! can, `quorum.rs` derives the leader, the membership and the in-sync voters from the servers' reports, and three stages
+//! follow.
 //!
 //! **Proposals.** Each rule may propose a step, in this order of priority:
 //!
@@ -26,7 +27,7 @@
 //! 4. Remove or replace a voter (`scale.rs`, `replace.rs`). A leaving voter need not be restarted first.
 //! 5. Restart an outdated pod: a voter (`rollout.rs`), else an observer (`observers.rs`), else the backup server
 //!    (`backup.rs`). Healthy voters wait for the observers, which act as canaries.
-//! 6. Add a voter, once no voter pod is outdated (`scale.rs`).
+//! 6. Add a voter, unless a rollout of the voters is running (`scale.rs`).
 //! 7. Replace a volume of another class (`classes.rs`), or expand one (`volumes.rs`).
 //! 8. Delete the volume of a removed voter (`retention.rs`).
 //! 9. Return a voter that fails on a new template to the proven one (`templates.rs`).
@@ -43,6 +44,8 @@
 //!
 //! # Invariants
 //!
+//! - A voter is *in sync* if the leader confirms it and it does not lag (`lag.rs`). No step and no eviction (`evictions.rs`)
+//!   makes the quorum depend on another voter. A volume is deleted only if a quorum of the others has logged all commits.
 //! - A rollout restarts an in-sync voter only if all voters are in sync and no reconfiguration is in progress. Every
 //!   voter must also have been ready for `STABILIZATION_S`, except outdated unready voters, which go first. Within the
 //!   unready and the ready group, the leader goes last.
@@ -80,8 +83,10 @@ mod conflicts;
 mod custody;
 mod data_loss;
 mod directory;
+mod evictions;
 mod health;
 mod joining;
+mod lag;
 mod migration;
 mod observers;
 mod peer_tls;
@@ -108,11 +113,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery};
+use quorate_crd::{
+    Formation, LaggingVoter, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery,
+};
+use zk_wire::Zxid;
 
 pub(crate) use bootstrap::BootstrapState;
 pub(super) use conditions::is_unhealthy;
 pub(super) use custody::protected_sets;
+pub(super) use lag::reports_all_in_sync;
 pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;
 pub(super) use retention::claim_owners;
@@ -126,8 +135,9 @@ pub(crate) use wait::Wait;
 
 use self::safeguards::Safeguards;
 use self::stop::Stop;
+use super::build::pdb::EvictionLimit;
 use super::build::{self, ClaimSettings, ConfigHashes, Pins, ServerGroup};
-use super::condition::{Condition, Finding};
+use super::condition::{Condition, Difference, Finding};
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;
@@ -163,6 +173,12 @@ pub struct Plan {
     pub conditions: Vec<Condition>,
     /// Id of the leader, if there is one with a quorum.
     pub leader: Option<u8>,
+    /// The leader's last commit, by which the next reconciles judge the progress of servers.
+    pub committed: Option<Zxid>,
+    /// The voters that lag, for the status.
+    pub lagging_voters: Vec<LaggingVoter>,
+    /// The limit that replaces the voters' usual disruption budget.
+    pub eviction_limit: Option<EvictionLimit>,
     /// The current membership; empty in a site that has neither joined an ensemble nor may found one. The caller saves
     /// it in the status before acting on the plan.
     pub members: Membership,
@@ -250,8 +266,10 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     let stop = Stop::read(ensemble, observed, &quorum, now);
     let safeguards = Safeguards::new(ensemble, observed, &quorum, &config_hashes, now);
 
-    // A voter whose claim was deleted may need more voters before it can be restarted.
+    // A rollout that waits for its window may wait for days. A voter whose claim was deleted may need more voters before
+    // it can be restarted.
     let may_add = rollout == Rollout::Done
+        || safeguards.is_waiting_for_window(&rollout)
         || (restart.as_ref()).is_some_and(|step| safeguards.drops_needed_volume(step));
     let restarts = [
         backup::mark_restart_after_restore(restart, observed),
@@ -311,7 +329,15 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     let conditions = facts.conditions();
     let is_converged = conditions::is_converged(&conditions);
     let rests = stop == Stop::Stopped || (is_converged && backup::is_healthy(&conditions));
-    let requeue = requeue_after(&decision, rests);
+    let rests = rests && (stop == Stop::Stopped || quorum.out_of_sync().is_empty());
+    let replaces_volume = matches!(class_change, Some(Difference::Converging(_)))
+        || !observed.terminating_claims.is_empty();
+    // Only an observation that follows at once can show that the voters have logged the commits of this one.
+    let awaits_log = replaces_volume
+        && !quorum
+            .synced_voters
+            .is_subset(&quorum.replication.have_commits);
+    let requeue = requeue_after(&decision, rests, awaits_log);
     Plan {
         requeue_after: (site.as_ref()).map_or(requeue, |site| requeue.min(site.poll_interval())),
         operation: facts.operation(),
@@ -319,6 +345,9 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         restart_risk: safeguards.restart_risk(&decision),
         conditions,
         leader: quorum.leader,
+        committed: quorum.replication.committed,
+        lagging_voters: health::lagging_voters(ensemble, &quorum, now),
+        eviction_limit: evictions::limit(ensemble, observed, &quorum),
         formation: Formation {
             voters: ensemble.formation.voters,
             complete: forming == BootstrapState::Complete,
@@ -341,13 +370,13 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
 }
 
 /// Returns the maximum delay until the next reconcile.
-fn requeue_after(decision: &safeguards::Decision, resting: bool) -> Duration {
+fn requeue_after(decision: &safeguards::Decision, resting: bool, awaits_log: bool) -> Duration {
     match decision.step {
         Some(Step::Restart { .. } | Step::GrowVolume { .. } | Step::DeleteVolume { .. }) => {
             REQUEUE_PROGRESSING
         }
         Some(_) => REQUEUE_AFTER_STEP,
-        None if decision.is_restart_next => REQUEUE_AFTER_STEP,
+        None if decision.is_restart_next || awaits_log => REQUEUE_AFTER_STEP,
         None if resting => REQUEUE_IDLE,
         None => REQUEUE_PROGRESSING,
     }

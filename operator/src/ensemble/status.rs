@@ -167,6 +167,7 @@ pub fn compose(
             zones: (!zones.is_empty()).then(|| count_to_i32(zones.len())),
         }),
         members,
+        lagging_voters: plan.lagging_voters.clone(),
         observers: count_observers(
             persisted.and_then(|status| status.observers.as_ref()),
             ensemble,

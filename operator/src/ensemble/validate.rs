@@ -29,9 +29,10 @@ use k8s_openapi::jiff::SignedDuration;
 use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
-    Auth, ClientService, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
-    PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources, SITE_ID_COUNT, Spread, Template,
-    Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned, setting,
+    Auth, ClientService, ClientTlsMode, Formation, LaggingVoter, Listener, NetworkAccess,
+    Operation, PeerTlsMode, PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources,
+    SITE_ID_COUNT, Spread, Template, Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned,
+    setting,
 };
 
 use self::backup::{BackupSpec, RestoreSource};
@@ -127,6 +128,8 @@ pub struct ValidatedEnsemble {
     pub operation: Option<Operation>,
     /// The last observed membership, as recorded in the status by an earlier reconcile.
     pub recorded_membership: Option<Membership>,
+    /// The voters that lagged at the last reconcile.
+    pub recorded_lag: Vec<LaggingVoter>,
     /// The recorded outcome of requests to recover from quorum loss.
     pub recovery: Option<Recovery>,
     /// The user's latest request to recover from quorum loss, from the recovery annotation.
@@ -294,6 +297,7 @@ pub fn validate(
         formation: checked.formation,
         operation: status.and_then(|status| status.operation.clone()),
         recorded_membership: checked.recorded,
+        recorded_lag: status.map_or_else(Vec::new, |status| status.lagging_voters.clone()),
         recovery: status.and_then(|status| status.recovery.clone()),
         recovery_request: annotation(RECOVER_ANNOTATION).map(|text| clip(text)),
         storage: checked.storage,

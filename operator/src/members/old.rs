@@ -8,6 +8,7 @@ use quorate_admin::four_letter::{self, Srvr};
 use quorate_admin::http::ExchangeError;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use zk_wire::Zxid;
 
 use super::{MemberCallError, STATUS_TIMEOUT};
 
@@ -21,6 +22,8 @@ pub struct OldReport {
     pub mode: Option<Role>,
     /// The ZooKeeper version, e.g. `3.6.4`; `None` while the server is not serving.
     pub version: Option<String>,
+    /// The last applied zxid; `None` while the server is not serving.
+    pub zxid: Option<Zxid>,
     /// The raw response to `conf`, which may say that the command is not allowed. Requested only from the leader.
     pub conf: Option<String>,
 }
@@ -38,6 +41,7 @@ impl OldReport {
                 .mode
                 .and_then(|mode| Some(word(mode.as_str())?.as_str().into())),
             version: srvr.build.and_then(word),
+            zxid: srvr.zxid,
             conf: None,
         }
     }

@@ -77,6 +77,12 @@ pub struct MemberReport {
     pub blocker: Option<BlockerPage>,
     /// Zxid of the last logged transaction. In a damaged history, the last readable one.
     pub zxid_logged: Zxid,
+    /// Zxid of the last transaction that the server knows to be committed.
+    pub zxid_committed: Zxid,
+    /// On a leader, the number of proposals that its own disk has not flushed.
+    pub disk_lag_txns: u64,
+    /// Age in ms of the oldest of those proposals.
+    pub disk_lag_ms: u64,
     /// Last zxid of a restored backup that the server has not adopted as its data yet.
     pub restored: Option<Zxid>,
     /// The server's migration state, if it is a new server in a live migration.
@@ -117,6 +123,9 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             history: page.history,
             blocker: page.blocker,
             zxid_logged: page.zxid_logged,
+            zxid_committed: page.zxid_committed,
+            disk_lag_txns: page.disk_lag_txns,
+            disk_lag_ms: page.disk_lag_ms,
             restored: page.restored,
             peer_failure: match has_no_list && !failures.is_empty() {
                 true => Some(failures.join("; ")),
@@ -148,6 +157,12 @@ impl MemberReport {
     /// Whether the server claims to lead, or runs standalone.
     pub fn leads(&self) -> bool {
         self.role.leads()
+    }
+
+    /// Whether `id` is this server, or a learner that it reports as synchronized.
+    pub fn confirms(&self, id: u8) -> bool {
+        let mut learners = self.learners.iter();
+        id == self.server_id || learners.any(|learner| learner.server_id == id && learner.synced)
     }
 
     /// Returns the server's role in the status of the `ZkEnsemble`.

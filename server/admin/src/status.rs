@@ -80,6 +80,12 @@ pub struct StatusPage<Id = i64> {
     pub settings: Option<SettingsPage>,
     /// The connected followers and observers. Empty unless this server is the leader.
     pub learners: Vec<LearnerPage<Id>>,
+    /// On a leader, the number of proposals that its own disk has not flushed. 0 from releases that do not report it.
+    #[serde(default)]
+    pub disk_lag_txns: u64,
+    /// Age in ms of the oldest of those proposals.
+    #[serde(default)]
+    pub disk_lag_ms: u64,
     /// State of the leader election; present only while this server is looking for a leader.
     pub election: Option<ElectionPage>,
     /// TLS or SASL failures on connections with other servers in the last ten seconds.

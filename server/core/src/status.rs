@@ -83,6 +83,24 @@ impl LearnerStatus {
     }
 }
 
+/// The proposals that a leader's own disk has not flushed yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DiskLag {
+    /// The number of these proposals.
+    pub txns: u64,
+    /// The time of the oldest one.
+    pub since: Option<Mono>,
+}
+
+impl DiskLag {
+    /// The age of the oldest proposal in ms; 0 if there is none.
+    #[must_use]
+    pub fn ms(&self, now: Mono) -> u64 {
+        self.since
+            .map_or(0, |at| now.as_ms().saturating_sub(at.as_ms()))
+    }
+}
+
 /// The last vote that a looking server received from one voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VoteStatus {
@@ -246,6 +264,8 @@ pub struct Status {
     pub disk_busy_since: Option<Mono>,
     /// Bytes of transactions that wait for the disk.
     pub disk_backlog_bytes: u64,
+    /// On a leader, the lag of its own log.
+    pub disk_lag: DiskLag,
     /// Number of transactions logged since the last snapshot began, or since startup.
     pub txns_since_snapshot: u64,
     /// Number of recent transactions kept in memory to synchronize learners.

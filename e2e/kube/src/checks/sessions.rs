@@ -105,7 +105,7 @@ fn kill_node(bench: &CheckContext<'_>) -> Result<()> {
     outage.comes_back()
 }
 
-fn drain(bench: &CheckContext<'_>, node: &str) -> Result<()> {
+pub(super) fn drain(bench: &CheckContext<'_>, node: &str) -> Result<()> {
     let kubectl = bench.zke.kubectl;
     let selector = format!("--pod-selector=quorate.dev/ensemble={}", bench.zke.name);
     let drained = kubectl.run(&[

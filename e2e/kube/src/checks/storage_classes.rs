@@ -83,7 +83,7 @@ fn set_class(zke: &Zke<'_>, class: &str) -> Result<()> {
 }
 
 /// Waits until each of the three voters has a bound claim of `class`.
-fn wait_bound(bench: &CheckContext<'_>, class: &str) -> Result<()> {
+pub(super) fn wait_bound(bench: &CheckContext<'_>, class: &str) -> Result<()> {
     let is_bound = |claim: &Value| {
         text_at(claim, "/spec/storageClassName") == class
             && text_at(claim, "/status/phase") == "Bound"

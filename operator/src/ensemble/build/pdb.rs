@@ -13,16 +13,16 @@ use crate::ensemble::validate::ValidatedEnsemble;
 const OBSERVERS_UNAVAILABLE_MAX: &str = "25%";
 
 /// Whether the voters need a PodDisruptionBudget, given `members` own voters in the current config. For a single
-/// voter, a budget would either have no effect or block drains forever. An ensemble that is scaling up gets one
-/// immediately.
+/// voter, a budget would either have no effect or block drains forever, unless it has peers in other sites. An ensemble that
+/// is scaling up gets one immediately.
 pub(in crate::ensemble) fn voters_need_budget(
     ensemble: &ValidatedEnsemble,
     members: usize,
 ) -> bool {
-    ensemble.replicas > 1 || members > 1
+    ensemble.replicas > 1 || members > 1 || ensemble.site.is_some()
 }
 
-/// Builds the voters' PodDisruptionBudget; `None` for a single voter. It covers only this site's pods.
+/// Builds the voters' PodDisruptionBudget; `None` if they need none. It covers only this site's pods.
 pub(super) fn voters(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
@@ -31,9 +31,11 @@ pub(super) fn voters(
     voters_need_budget(ensemble, votes).then(|| {
         let away = IntOrString::Int(1);
         let mut budget = budget(ensemble, ensemble.voter_set_name(), Role::Voter, away);
-        // All pods of a site are unready while it is cut off. If none of them votes, that must not block drains.
-        let is_standby = ensemble.site.is_some() && votes == 0;
-        if let Some(spec) = budget.spec.as_mut().filter(|_| is_standby) {
+        // All pods of a site are unready while it is cut off. If none of them votes, or there is only one, that must not
+        // block drains.
+        let is_small =
+            ensemble.site.is_some() && (votes == 0 || votes.max(ensemble.replicas.into()) == 1);
+        if let Some(spec) = budget.spec.as_mut().filter(|_| is_small) {
             spec.unhealthy_pod_eviction_policy = Some("AlwaysAllow".to_owned());
         }
         budget
@@ -59,19 +61,38 @@ pub(in crate::ensemble) fn exclude_replaced(
         .take(spares)
         .map(|id| ensemble.pod_of(*id))
         .collect();
-    let Some(spec) = budget.spec.as_mut().filter(|_| !replaced.is_empty()) else {
-        return;
-    };
-    // `maxUnavailable` counts from the replicas of the StatefulSet, regardless of the selector.
-    let covered = i32::from(voter_replicas) - i32::try_from(replaced.len()).unwrap_or(0);
-    spec.max_unavailable = None;
-    spec.min_available = Some(IntOrString::Int(covered - 1));
-    spec.selector.get_or_insert_default().match_expressions =
-        Some(vec![LabelSelectorRequirement {
+    if !replaced.is_empty() {
+        let limit = EvictionLimit {
+            min_available: usize::from(voter_replicas).saturating_sub(replaced.len() + 1),
+            exempt: replaced,
+        };
+        limit.apply_to(budget);
+    }
+}
+
+/// A budget in terms of `minAvailable`. `maxUnavailable` counts from the replicas of the StatefulSet, whatever the selector.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EvictionLimit {
+    /// The pods that the budget does not cover.
+    pub exempt: Vec<String>,
+    /// The number of other pods that must stay ready.
+    pub min_available: usize,
+}
+
+impl EvictionLimit {
+    pub(in crate::ensemble) fn apply_to(&self, budget: &mut PodDisruptionBudget) {
+        let spec = budget.spec.get_or_insert_default();
+        let min_available = i32::try_from(self.min_available).unwrap_or(i32::MAX);
+        spec.max_unavailable = None;
+        spec.min_available = Some(IntOrString::Int(min_available));
+        let exemption = LabelSelectorRequirement {
             key: labels::POD_NAME_LABEL.to_owned(),
             operator: "NotIn".to_owned(),
-            values: Some(replaced),
-        }]);
+            values: Some(self.exempt.clone()),
+        };
+        spec.selector.get_or_insert_default().match_expressions =
+            (!self.exempt.is_empty()).then(|| vec![exemption]);
+    }
 }
 
 /// Builds one PodDisruptionBudget for the observers of all zones; `None` if no observer zone is configured.

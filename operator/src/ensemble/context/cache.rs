@@ -1,11 +1,14 @@
 //! In-memory results of earlier reconciles, which avoid repeated writes, dry runs and reports.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
+use zk_wire::Zxid;
 
 use crate::ensemble::build::FileSettings;
+use crate::ensemble::observe::commits::{CommitHistory, EarlierCommit};
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::status::Incident;
 
@@ -27,6 +30,10 @@ pub struct ReconcileCache {
     reported: Mutex<BTreeMap<String, Reported>>,
     /// The `zoo.cfg` files of each ensemble's latest plan, by `namespace/name`.
     files: Mutex<BTreeMap<String, BTreeMap<String, FileSettings>>>,
+    /// The leader's commits at each ensemble's recent observations, by `namespace/name`.
+    commits: Mutex<BTreeMap<String, CommitHistory>>,
+    /// The address of the leader of each ensemble that is at rest, by `namespace/name`.
+    resting_leaders: Mutex<BTreeMap<String, IpAddr>>,
 }
 
 /// The ongoing problems of one ensemble that have already been reported.
@@ -72,11 +79,43 @@ impl ReconcileCache {
         std::mem::replace(&mut reported.incidents, current)
     }
 
-    /// Forgets the ensemble's files, and which rejected objects and server incidents were already reported.
+    /// Forgets the ensemble's files and leader, and which rejected objects and server incidents were already reported.
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         let key = format!("{namespace}/{name}");
         lock(&self.reported).remove(&key);
         lock(&self.files).remove(&key);
+        lock(&self.commits).remove(&key);
+        lock(&self.resting_leaders).remove(&key);
+    }
+
+    /// Records the leader's last commit in an observation of the ensemble `home` that ended `at`.
+    pub(in crate::ensemble) fn record_commit(&self, home: String, at: Timestamp, zxid: Zxid) {
+        lock(&self.commits)
+            .entry(home)
+            .or_default()
+            .record(at, zxid);
+    }
+
+    /// Returns the recorded commits of the ensemble `home`, for an observation that begins at `start`.
+    pub(in crate::ensemble) fn commits(&self, home: &str, start: Timestamp) -> Vec<EarlierCommit> {
+        let commits = lock(&self.commits);
+        commits
+            .get(home)
+            .map_or_else(Vec::new, |history| history.before(start))
+    }
+
+    /// Records the address of the leader of the ensemble `home`; `None` unless the ensemble is at rest.
+    pub(in crate::ensemble) fn record_resting_leader(&self, home: String, ip: Option<IpAddr>) {
+        let mut leaders = lock(&self.resting_leaders);
+        match ip {
+            Some(ip) => leaders.insert(home, ip),
+            None => leaders.remove(&home),
+        };
+    }
+
+    /// Returns the leader of each ensemble that is at rest, by `namespace/name`.
+    pub(in crate::ensemble) fn resting_leaders(&self) -> BTreeMap<String, IpAddr> {
+        lock(&self.resting_leaders).clone()
     }
 
     /// Records the files of the ensemble `home`. Those of outdated pods cannot be derived from the spec.

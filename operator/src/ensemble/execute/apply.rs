@@ -99,7 +99,10 @@ fn desired_objects(persisted: &PersistedPlan<'_>, pins: &Pins) -> DesiredObjects
     if let Some(budget) = &mut wanted.disruption_budget {
         let is_ready = |id| (observed.voters.get(&id)).is_some_and(|pod| pod.ready_since.is_some());
         let (members, replicas) = (&plan.members, plan.voter_replicas);
-        build::pdb::exclude_replaced(budget, ensemble, members, replicas, is_ready);
+        match &plan.eviction_limit {
+            Some(limit) => limit.apply_to(budget),
+            None => build::pdb::exclude_replaced(budget, ensemble, members, replicas, is_ready),
+        }
     }
     for (set, group) in wanted.observers.iter_mut().zip(&ensemble.observers.groups) {
         let replicas = ensemble.startable_observers(observed, group);

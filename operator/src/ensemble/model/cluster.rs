@@ -268,7 +268,8 @@ impl Cluster {
         count("networkpolicies") == usize::from(!spec["networkPolicy"].is_null())
             && count("statefulsets") == 1 + zones + backups
             && count("services") == 5 + zones + items(&spec["listeners"]).len()
-            && count("poddisruptionbudgets") == usize::from(voters > 1) + usize::from(zones > 0)
+            && count("poddisruptionbudgets")
+                == usize::from(voters > 1 || !spec["site"].is_null()) + usize::from(zones > 0)
     }
 
     /// Applies the next pending spec edit. Returns false if none is left.

@@ -141,6 +141,11 @@ impl Cluster {
                 // A claim that was never bound has no data.
                 if !after["status"].is_null() {
                     self.check_copy_remains(zab);
+                    let id = voter_of(after.name()).filter(|id| zab.is_needed(*id));
+                    if let Some(id) = id {
+                        let step = format!("the volume of voter {id} is deleted");
+                        zab.check_keeps_up(&zab.config(), &[id].into(), &step);
+                    }
                 }
             }
             (CLAIMS, _) if requested_gib(after) < gib(text(after, "/status/capacity/storage")) => {

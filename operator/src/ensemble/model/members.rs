@@ -138,6 +138,7 @@ impl Members for FakeMembers {
         Ok(OldReport {
             mode: page.serving.then_some(page.role),
             version: Some("3.9.7".to_owned()),
+            zxid: page.serving.then_some(page.zxid_committed),
             conf: None,
         })
     }

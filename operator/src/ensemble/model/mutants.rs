@@ -25,6 +25,8 @@ pub(crate) enum Mutant {
     ForgetsMembers,
     /// Restarts outdated pods regardless of the health of the other voters.
     RestartsAtOnce,
+    /// Counts every voter that follows the leader as in sync, however far it lags.
+    IgnoresLag,
     /// Forces a recovery although the other voters are only unreachable and may still have their data.
     RecoversWhileUnreachable,
     /// Sends a tenant's request with the registry's latest version, however old its desired state is.
@@ -90,6 +92,18 @@ impl Mutant {
                 reports
                     .flat_map(|report| &mut report.settings)
                     .for_each(|settings| settings.refused = None);
+            }
+            Self::IgnoresLag => {
+                for report in observed
+                    .voters
+                    .values_mut()
+                    .flat_map(|voter| &mut voter.report)
+                {
+                    (report.disk_lag_txns, report.disk_lag_ms) = (0, 0);
+                    for learner in &mut report.learners {
+                        (learner.lag_txns, learner.lag_ms) = (0, 0);
+                    }
+                }
             }
             Self::IgnoresDeletedClaims if ensemble.formation.complete => {
                 observed.terminating_claims.clear()

@@ -1,6 +1,6 @@
 //! An abstract model of Zab: each server's disk, process and leader, and the acknowledged transactions.
 //!
-//! It covers partially replicated proposals, reconfigurations, lost disks, observers, partitions between sites, the
+//! It covers partially replicated proposals, reconfigurations, lost disks, slow servers, observers, partitions between sites, the
 //! sides of a fork, Apache servers that ignore reconfigurations, and the votes of a migration. An election and a
 //! synchronization are atomic.
 //!
@@ -10,12 +10,15 @@
 mod admin;
 mod forks;
 mod invariants;
+mod lag;
 mod protocol;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_admin::site::VersionedRegistry;
 
+use self::lag::Queued;
+pub(crate) use self::lag::Slowness;
 use super::clients::Clients;
 use super::journal::Journal;
 use super::now_s;
@@ -120,6 +123,8 @@ pub(crate) struct Server {
     process: Option<Process>,
     /// The leader under which the server serves.
     leader: Option<u8>,
+    /// The proposals of that leader which follow `disk.log`, oldest first. Empty unless the server is slow.
+    queue: Vec<Queued>,
 }
 
 impl Server {
@@ -157,6 +162,7 @@ pub(crate) struct Zab {
     pub(crate) servers: BTreeMap<u8, Server>,
     /// The sites that are cut off from all others.
     pub(crate) isolated: BTreeSet<usize>,
+    pub(crate) slow: BTreeMap<u8, Slowness>,
     /// The servers whose election port fails the reachability test.
     pub(crate) closed_ports: BTreeSet<u8>,
     /// The probability that a proposal, or the commit of a config, reaches a follower.
@@ -186,6 +192,7 @@ impl Zab {
         Self {
             servers: BTreeMap::new(),
             isolated: BTreeSet::new(),
+            slow: BTreeMap::new(),
             closed_ports: BTreeSet::new(),
             reach_percent: 100,
             is_forced: false,
@@ -277,6 +284,7 @@ impl Zab {
         self.servers.retain(|_, server| !server.launch.is_observer);
         for server in self.servers.values_mut() {
             (server.process, server.leader) = (None, None);
+            server.queue.clear();
         }
         self.acknowledged.clone_from(&snapshot.acknowledged);
         self.survivor = snapshot.survivor;

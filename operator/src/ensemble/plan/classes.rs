@@ -1,12 +1,13 @@
 //! Applies a changed `storageClassName`, and explains a claim that gets no volume.
 //!
 //! The StatefulSet is recreated with the new class first. A claim of another class that cannot be bound has no data, and
-//! is deleted. A bound one is deleted only under `volumes.whenClassChanged: Delete`, while all voters are in sync. It
-//! lasts until its voter is restarted, which `safeguards.rs` admits only while a quorum of the others has the data.
+//! is deleted. A bound one is deleted only under `volumes.whenClassChanged: Delete`, while the other voters are in sync. It
+//! lasts until its voter is restarted. Both steps require that a quorum of the others has logged all commits.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Reason, Retention};
 
+use super::health::not_catching_up;
 use super::volumes::{self, OtherOperations};
 use super::wording::{counted, join_truncated};
 use super::{
@@ -163,7 +164,9 @@ pub(super) fn plan(
     let claims = of_other_class(ensemble, observed).filter(|_| replaces(ensemble));
     let claims: Vec<Claim<'_>> = claims.collect();
     let replaced = voter_in_replacement(ensemble, observed);
-    let next = (claims.iter()).min_by_key(|(id, ..)| others.quorum.leader == Some(*id));
+    let quorum = others.quorum;
+    let next =
+        (claims.iter()).min_by_key(|(id, ..)| (!quorum.lags(*id), quorum.leader == Some(*id)));
     let chosen = match (replaced, next) {
         (Some(id), _) => restart(ensemble, observed, others, id, now),
         _ if has_outdated_template(ensemble, observed) => Err(Wait::SetDeleted),
@@ -173,8 +176,7 @@ pub(super) fn plan(
                 let stuck = Finding::new(Reason::VolumesCannotMove, why);
                 return (Some(Difference::Stuck(stuck)), None);
             }
-            None => volumes::check_idle(ensemble, observed, others, now)
-                .map(|()| Step::delete_volume(claim.1, DeletionReason::OtherClass)),
+            None => deletion(ensemble, observed, others, *claim, now),
         },
     };
     let left = counted(claims.len() + usize::from(replaced.is_some()), "volume");
@@ -182,6 +184,23 @@ pub(super) fn plan(
     let message = format!("{left} to replace{}", wait.unwrap_or_default());
     let progress = Finding::new(Reason::ReplacingVolumes, message);
     (Some(Difference::Converging(progress)), chosen.ok())
+}
+
+/// Deletes the claim of a voter that the others can do without.
+fn deletion(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    others: OtherOperations<'_>,
+    (id, volume, _): Claim<'_>,
+    now: Timestamp,
+) -> Result<Step, Wait> {
+    let mut except = not_catching_up(ensemble, others.quorum, now);
+    except.retain(|lagging| *lagging == id);
+    volumes::check_idle(ensemble, observed, others, &except, now)?;
+    if !others.quorum.is_logged_without(id) {
+        return Err(Wait::Logged(ensemble.pod_of(id)));
+    }
+    Ok(Step::delete_volume(volume, DeletionReason::OtherClass))
 }
 
 fn refusal(

@@ -7,6 +7,7 @@ mod degraded;
 mod differences;
 mod fault_tolerance;
 mod faults;
+mod lag;
 mod progress;
 mod ready;
 mod site;

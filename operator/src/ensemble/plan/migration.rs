@@ -18,7 +18,7 @@ use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 use self::voters::MigrationVoters;
 use super::{
     ObserverRollout, Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, Safeguards, Step, Stop,
-    Wait, classes, recovery, rollout, seconds_since, settings, volumes,
+    Wait, classes, evictions, health, recovery, rollout, seconds_since, settings, volumes,
 };
 use crate::ensemble::build::{self, ServerGroup};
 use crate::ensemble::observe::Observed;
@@ -73,6 +73,9 @@ pub(super) fn plan(
     Plan {
         conditions,
         leader: voters.leader(),
+        committed: quorum.replication.committed,
+        lagging_voters: health::lagging_voters(ensemble, &quorum, now),
+        eviction_limit: evictions::limit(ensemble, observed, &quorum),
         members: ensemble.old_members(spec, &record.peer_service),
         formation: ensemble.formation.clone(),
         recovery: recovery::plan(ensemble, observed, &Quorum::default()).record,

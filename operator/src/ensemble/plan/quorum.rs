@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_admin::Role;
 
+use super::lag::Replication;
 use super::{joining, sides};
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::observe::{Observed, SurveyedState};
@@ -16,9 +17,13 @@ use crate::members::{ConfigVersion, Learner, MemberReport};
 pub struct Quorum {
     /// Id of the leader. A server that claims to lead but has no quorum behind it does not count.
     pub leader: Option<u8>,
-    /// The voters that are in sync with the leader, including the leader. A voter counts if it reports so itself, or if
-    /// the leader reports it as synchronized, even when the operator cannot reach it.
+    /// The voters that take part in the leader's quorum, by their own report or by the leader's, including the leader.
+    pub following: BTreeSet<u8>,
+    /// The voters that are *in sync*: they follow, the leader confirms that, and they do not lag. Only these count when
+    /// another voter is to be stopped.
     pub synced_voters: BTreeSet<u8>,
+    /// The progress of the voters and of the other servers.
+    pub replication: Replication,
     /// Number of voters that answered the status request.
     pub answered: usize,
     /// The newest membership config that is known to be committed.
@@ -70,10 +75,29 @@ impl Quorum {
         let needs = members.voters.iter().chain(needs).copied();
         let highest = needs.filter(|id| ensemble.manages(*id)).max();
         let replicas_needed = highest.map_or(1, |id| ensemble.replicas_up_to(id));
-        let (leader, participants) = led.map(|led| (led.leader, led.synced_voters)).unzip();
+        let (leader, following) = led.map(|led| (led.leader, led.following)).unzip();
+        let following: BTreeSet<u8> = following.unwrap_or_default();
+        let of_leader = leader.and_then(|id| report_of(observed, id));
+        let signed = of_leader.filter(|report| !is_unsigned(observed, report.server_id));
+        let replication = of_leader.map_or_else(Replication::default, |of_leader| {
+            let learners = all_reports(observed).filter(|r| follows(observed, r, of_leader));
+            let logged = learners.map(|report| (report.server_id, report.zxid_logged));
+            Replication::measure(
+                of_leader.zxid_committed,
+                signed,
+                logged,
+                &observed.earlier_commits,
+            )
+        });
+        let is_in_sync = |id: &u8| {
+            signed.is_none_or(|leader| leader.confirms(*id))
+                && !replication.lagging.contains_key(id)
+        };
         Self {
             leader,
-            synced_voters: participants.unwrap_or_default(),
+            synced_voters: following.iter().copied().filter(is_in_sync).collect(),
+            following,
+            replication,
             answered,
             members,
             is_reconfiguring: changing,
@@ -87,15 +111,46 @@ impl Quorum {
         self.members.voters.contains(&id) && !self.old_voters.contains(&id)
     }
 
-    /// Counts the voters that stay in sync without the pod with this id.
-    pub(crate) fn synced_besides(&self, id: u8) -> usize {
-        let stays = |voter: &&u8| **voter != id || self.old_voters.contains(&id);
-        self.synced_voters.iter().filter(stays).count()
+    /// Iterates over the voters that stay in sync without the pod with this id.
+    fn synced_without(&self, id: u8) -> impl Iterator<Item = &u8> {
+        let stays = move |voter: &&u8| **voter != id || self.old_voters.contains(&id);
+        self.synced_voters.iter().filter(stays)
     }
 
-    /// Returns the voters that are not in sync with a leader.
+    /// Counts the voters that stay in sync without the pod with this id.
+    pub(crate) fn synced_besides(&self, id: u8) -> usize {
+        self.synced_without(id).count()
+    }
+
+    /// Whether a quorum without the pod with this id is in sync, and has logged everything that was committed.
+    pub(crate) fn is_logged_without(&self, id: u8) -> bool {
+        let has_commits = |voter: &&u8| self.replication.have_commits.contains(voter);
+        self.synced_without(id).filter(has_commits).count() >= self.members.quorum()
+    }
+
+    /// Returns the voters that do not follow a leader.
     pub(crate) fn absent(&self) -> BTreeSet<u8> {
+        &self.members.voters - &self.following
+    }
+
+    /// Returns the voters that are absent or not in sync.
+    pub(crate) fn out_of_sync(&self) -> BTreeSet<u8> {
         &self.members.voters - &self.synced_voters
+    }
+
+    /// Returns the lag in ms of the server `id`, if it is too high. An absent voter has none.
+    pub(crate) fn lag_ms(&self, id: u8) -> Option<u64> {
+        let is_absent = self.members.voters.contains(&id) && !self.following.contains(&id);
+        self.replication
+            .lagging
+            .get(&id)
+            .copied()
+            .filter(|_| !is_absent)
+    }
+
+    /// Whether the server `id` lags.
+    pub(crate) fn lags(&self, id: u8) -> bool {
+        self.lag_ms(id).is_some()
     }
 }
 
@@ -139,7 +194,7 @@ pub(super) fn follows(observed: &Observed, report: &MemberReport, leader: &Membe
         true if is_unsigned(observed, leader.server_id) || report.role == Role::Observer => {
             !report.leads() && report.epoch <= leader.epoch
         }
-        true => (leader.learners.iter()).any(|learner| learner.server_id == id && learner.synced),
+        true => leader.confirms(id),
     };
     report.serving && (id == leader.server_id || is_under())
 }
@@ -168,7 +223,7 @@ pub(super) fn learner_of<'a>(
 /// A server's claim to be the leader, confirmed by a quorum of its config.
 struct ConfirmedLeader {
     leader: u8,
-    synced_voters: BTreeSet<u8>,
+    following: BTreeSet<u8>,
     members: Membership,
     is_reconfiguring: bool,
 }
@@ -200,7 +255,7 @@ impl ConfirmedLeader {
             .collect();
         (participants.len() >= members.quorum()).then_some(Self {
             leader,
-            synced_voters: participants,
+            following: participants,
             members,
             is_reconfiguring,
         })

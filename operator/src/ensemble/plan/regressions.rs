@@ -87,7 +87,7 @@ fn joining_server_gets_a_vote_only_when_it_has_data_and_has_caught_up() {
     assert_eq!(plan(&grows, &empty, now()).step, None);
     let mut behind = level.clone();
     for learner in &mut behind.voter_mut(1).report.as_mut().unwrap().learners {
-        learner.lag = 1_000_000;
+        learner.lag_ms = 60_000;
     }
     assert_eq!(plan(&grows, &behind, now()).step, None);
     let mut unknown = level.clone();

@@ -39,7 +39,7 @@ pub(super) fn unavailable_voters(
     };
     let is_lost = |id: &u8| {
         let pod = observed.voters.get(id);
-        !quorum.synced_voters.contains(id) && pod.is_some_and(|pod| is_unavailable(pod, after, now))
+        !quorum.following.contains(id) && pod.is_some_and(|pod| is_unavailable(pod, after, now))
     };
     ensemble
         .desired_voter_ids()

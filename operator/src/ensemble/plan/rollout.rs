@@ -2,10 +2,11 @@
 //!
 //! - A voter that is down may be restarted without waiting for a quorum, because the quorum does not depend on it. This
 //!   is also how reverting a bad spec repairs the ensemble.
-//! - A voter that is in sync but unready may never become ready with its old template. It is restarted once all other
+//! - A voter that follows but is unready may never become ready with its old template. It is restarted once all other
 //!   voters are healthy.
 //! - Any other voter is restarted only after the observers, and only when all voters are in sync and have been ready
 //!   for `STABILIZATION_S`. Followers go before the leader, which transfers leadership when it is stopped.
+//! - A voter that lags and does not catch up goes before those. If it lags with the new spec too, the rollout waits.
 //!
 //! In a site, "all voters" includes those elsewhere, and `site/lease.rs` has the last word on each restart. In a
 //! migration, it includes the old servers that still vote.
@@ -15,7 +16,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::custody::check_no_conflict;
-use super::health::check_member_stable;
+use super::health::{check_voters_stable, not_catching_up};
 use super::quorum::reported_leader;
 use super::wait::split;
 use super::{
@@ -102,22 +103,17 @@ fn starting_voter(
     coming.map(|id| ensemble.pod_of(*id))
 }
 
-/// Checks that every voter is in sync and has been ready for `STABILIZATION_S`, and that no reconfiguration is in
-/// progress.
-pub(super) fn check_all_stable(
+/// Checks that there is a leader, that every voter outside `except` is in sync and stable, and that no reconfiguration
+/// is in progress.
+pub(super) fn check_stable(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
+    except: &BTreeSet<u8>,
     now: Timestamp,
 ) -> Result<(), Wait> {
     check_steady_leader(quorum)?;
-    for id in &quorum.members.voters {
-        check_member_stable(ensemble, observed, quorum, *id, now)?;
-        if !quorum.synced_voters.contains(id) {
-            return Err(Wait::Following(vec![ensemble.pod_of(*id)]));
-        }
-    }
-    Ok(())
+    check_voters_stable(ensemble, observed, quorum, except, now)
 }
 
 fn check_steady_leader(quorum: &Quorum) -> Result<(), Wait> {
@@ -149,11 +145,11 @@ fn check_updated_standby_stable(
         .try_for_each(|id| check_voter_stable(observed.voters.get(&id), &ensemble.pod_of(id), now))
 }
 
-/// Returns the voters that are known to be in sync. If no leader is confirmed, these are the serving voters and the
+/// Returns the voters that are known to follow a leader. If no leader is confirmed, these are the serving voters and the
 /// leader that they report.
-fn known_synced_voters(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
+fn known_following(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
     if quorum.leader.is_some() {
-        return quorum.synced_voters.clone();
+        return quorum.following.clone();
     }
     let serving = observed.voters.iter().filter(|(_, voter)| serves(voter));
     let mut present: BTreeSet<u8> = serving.map(|(id, _)| *id).collect();
@@ -161,46 +157,15 @@ fn known_synced_voters(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
     &present & &quorum.members.voters
 }
 
-/// Checks that every voter outside `unready` is in sync and has been ready for `STABILIZATION_S`, and that no
-/// reconfiguration is in progress.
-fn check_others_stable(
-    ensemble: &ValidatedEnsemble,
-    observed: &Observed,
+/// Picks one of `candidates`: a lagging voter first, then the follower with the highest id, and the leader last.
+fn next_of<'a>(
+    candidates: impl Iterator<Item = &'a (u8, &'a ServerPod)>,
     quorum: &Quorum,
-    (present, unready): (&BTreeSet<u8>, &BTreeSet<u8>),
-    now: Timestamp,
-) -> Result<(), Wait> {
-    let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
-    if reports.any(|report| report.config.proposed) {
-        return Err(Wait::Reconfiguration);
-    }
-    for id in quorum.members.voters.difference(unready) {
-        check_member_stable(ensemble, observed, quorum, *id, now)?;
-        if !present.contains(id) {
-            return Err(Wait::Following(vec![ensemble.pod_of(*id)]));
-        }
-    }
-    Ok(())
-}
-
-/// Picks one of the voters that are in sync but unready, the leader last.
-fn choose_unready<'a>(
-    observed: &Observed,
-    quorum: &Quorum,
-    unready: &[&'a (u8, &'a ServerPod)],
-    now: Timestamp,
+    leader: Option<u8>,
 ) -> Option<(&'a (u8, &'a ServerPod), RestartReason)> {
-    let first = unready.first()?;
-    let leader = quorum.leader.or_else(|| reported_leader(observed));
-    let follower = unready.iter().rev().find(|(id, _)| Some(*id) != leader);
-    let next = follower.unwrap_or(first);
-    let since = next.1.unready_since;
-    // A readiness probe can fail briefly. Only after `START_GRACE_S` does restarting an unready pod count as a repair,
-    // which is allowed even while updates are paused.
-    let never = since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S);
-    let why = match never {
-        true => RestartReason::OutdatedAndUnready,
-        false if follower.is_none() => RestartReason::OutdatedLeader,
+    let next = candidates.max_by_key(|(id, _)| (quorum.lags(*id), Some(*id) != leader, *id))?;
+    let why = match Some(next.0) == leader {
+        true => RestartReason::OutdatedLeader,
         false => RestartReason::OutdatedFollower,
     };
     Some((next, why))
@@ -218,7 +183,7 @@ pub(super) fn choose(
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
         return Err(Wait::PodStopped(voter.pod.clone()));
     }
-    let present = known_synced_voters(observed, quorum);
+    let present = known_following(observed, quorum);
     let takes_no_part = |(id, voter): &&(u8, &ServerPod)| {
         let is_present = present.contains(id) && quorum.pod_votes(*id);
         voter.ready_since.is_none() && !is_present && !serves(voter)
@@ -246,38 +211,47 @@ pub(super) fn choose(
         }
         return Ok(restart(absent, RestartReason::OutdatedAndAbsent));
     }
-    let unready =
+    let is_unready =
         |(id, voter): &&(u8, &ServerPod)| voter.ready_since.is_none() && present.contains(id);
-    let unready: Vec<_> = outdated.iter().filter(unready).collect();
-    if !unready.is_empty() {
+    let unready = || outdated.iter().filter(is_unready);
+    let leader = quorum.leader.or_else(|| reported_leader(observed));
+    if let Some((next, why)) = next_of(unready(), quorum, leader) {
         if let Some(failed) = &observers.failed {
             return Err(Wait::NewSpecRuns(failed.clone()));
         }
-        let ids = unready.iter().map(|(id, _)| *id).collect();
-        check_others_stable(ensemble, observed, quorum, (&present, &ids), now)?;
-    }
-    if let Some((next, why)) = choose_unready(observed, quorum, &unready, now) {
-        return Ok(restart(next, why));
+        let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
+        if reports.any(|report| report.config.proposed) {
+            return Err(Wait::Reconfiguration);
+        }
+        let ids = unready().map(|(id, _)| *id).collect();
+        check_voters_stable(ensemble, observed, quorum, &ids, now)?;
+        // A readiness probe can fail briefly. Only after `START_GRACE_S` does restarting an unready pod count as a repair,
+        // which is allowed even while updates are paused.
+        let since = next.1.unready_since;
+        let never = since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S);
+        return Ok(restart(
+            next,
+            if never {
+                RestartReason::OutdatedAndUnready
+            } else {
+                why
+            },
+        ));
     }
     if let Some(why) = observers.voter_wait().filter(|_| quorum.leader.is_some()) {
         return Err(why);
     }
     // Restart the pods without a vote first. The quorum does not depend on them, but they still go one at a time.
     let voteless = outdated.iter().find(|(id, _)| !quorum.pod_votes(*id));
+    let mut lagging = not_catching_up(ensemble, quorum, now);
+    lagging.retain(|id| outdated.iter().any(|(other, _)| other == id));
     match voteless.and(ensemble.site.as_ref()) {
         Some(_) => check_updated_standby_stable(ensemble, observed, quorum, outdated, now)?,
-        None => check_all_stable(ensemble, observed, quorum, now)?,
+        None => check_stable(ensemble, observed, quorum, &lagging, now)?,
     }
     if let Some(voteless) = voteless {
         return Ok(restart(voteless, RestartReason::OutdatedWithoutVote));
     }
-    let follower = outdated
-        .iter()
-        .rev()
-        .find(|(id, _)| Some(*id) != quorum.leader);
-    if let Some(follower) = follower {
-        return Ok(restart(follower, RestartReason::OutdatedFollower));
-    }
-    let last = outdated.first().ok_or(Wait::Nothing)?;
-    Ok(restart(last, RestartReason::OutdatedLeader))
+    let (next, why) = next_of(outdated.iter(), quorum, leader).ok_or(Wait::Nothing)?;
+    Ok(restart(next, why))
 }

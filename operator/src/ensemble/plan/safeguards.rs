@@ -8,8 +8,8 @@ use quorate_zoo_cfg::UnknownKey;
 
 use super::wording::join_truncated;
 use super::{
-    DeletionReason, Quorum, RestartReason, SettingsState, Step, classes, config_files, settings,
-    startup, templates, volumes,
+    DeletionReason, Quorum, RestartReason, Rollout, SettingsState, Step, classes, config_files,
+    settings, startup, templates, volumes,
 };
 use crate::ensemble::build::{ConfigHashes, FileSettings, Pins};
 use crate::ensemble::certificates;
@@ -117,11 +117,18 @@ impl<'a> Safeguards<'a> {
         is_spec_usable || !matches!(step, Step::RecreateSet { .. })
     }
 
-    /// Whether `step` is a restart that would complete the deletion of a claim whose data no quorum of others has.
+    /// Whether `step` is a restart that would complete the deletion of a claim whose data no quorum of others has logged.
     pub(super) fn drops_needed_volume(&self, step: &Step) -> bool {
         matches!(step, Step::Restart { server_id, pod, .. }
-            if !startup::is_redundant(self.observed, self.quorum, *server_id)
+            if !(startup::is_redundant(self.observed, self.quorum, *server_id)
+                && self.quorum.is_logged_without(*server_id))
                 && !startup::deleted_claims(self.ensemble, self.observed, pod).is_empty())
+    }
+
+    /// Whether `rollout` restarts no healthy voter now, because updates are paused or their window is closed.
+    pub(super) fn is_waiting_for_window(&self, rollout: &Rollout) -> bool {
+        matches!(rollout, Rollout::Outdated { .. })
+            && self.ensemble.updates.restart_hold(self.now).is_some()
     }
 
     /// Proposes to return a voter to the proven template.

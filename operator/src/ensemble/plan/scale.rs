@@ -11,12 +11,12 @@ use quorate_admin::History;
 
 use super::custody::{check_disposable, check_no_conflict};
 use super::directory::name_of;
-use super::health::{LAG_MAX, follows_leader, is_lagging};
+use super::health::{check_member_stable, check_no_lag, follows_leader};
 use super::quorum::{external_version, is_unsigned, learner_of, report_of};
 use super::startup::check_volumes_last;
 use super::vote_policy::{check_standby_floor, next_to_leave, wants_votes};
 use super::wait::{Wait, split};
-use super::{Quorum, Step, TargetServer, check_voter_stable, replace};
+use super::{Quorum, Step, TargetServer, replace};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -209,7 +209,7 @@ pub(super) fn reconfig_target(
 }
 
 /// Checks that `victim` may lose its vote: the remaining in-sync voters must form a quorum of the new config. An
-/// in-sync voter is not removed while another voter is down, because that would reduce fault tolerance further.
+/// in-sync voter is not removed while another voter is down or lags, because that would reduce fault tolerance further.
 pub(super) fn check_removal(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -218,6 +218,9 @@ pub(super) fn check_removal(
 ) -> Result<(), Wait> {
     let mut rest = quorum.members.voters.clone();
     rest.remove(&victim);
+    if quorum.synced_voters.contains(&victim) {
+        check_no_lag(ensemble, observed, quorum, rest.iter().copied())?;
+    }
     let present = rest.intersection(&quorum.synced_voters).count();
     let absent: Vec<String> = rest
         .difference(&quorum.synced_voters)
@@ -286,7 +289,7 @@ fn choose_replacement(
     })
 }
 
-/// Plans the addition of voter `id`, once it and all current voters are in sync.
+/// Plans the addition of voter `id`, once it is in sync and no current voter is absent.
 fn choose_addition(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -307,7 +310,7 @@ fn choose_addition(
     })
 }
 
-/// Checks that the joining server `id` is stable, has a complete history, and lags by at most `LAG_MAX` proposals.
+/// Checks that the joining server `id` is stable, has a complete history, and follows the leader without lag.
 fn check_in_sync(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -317,15 +320,14 @@ fn check_in_sync(
 ) -> Result<(), Wait> {
     let pod = ensemble.pod_of(id);
     check_no_conflict(observed, id)?;
-    check_voter_stable(observed.voters.get(&id), &pod, now)?;
+    check_member_stable(ensemble, observed, quorum, id, now)?;
     let whole = report_of(observed, id).is_some_and(|r| r.history == History::Whole);
     let level = match quorum
         .leader
         .is_some_and(|leader| is_unsigned(observed, leader))
     {
-        true => follows_leader(observed, quorum, id) && !is_lagging(observed, quorum, id),
-        false => learner_of(observed, quorum, id)
-            .is_some_and(|learner| learner.synced && learner.lag <= LAG_MAX),
+        true => follows_leader(observed, quorum, id),
+        false => learner_of(observed, quorum, id).is_some_and(|learner| learner.synced),
     };
     if !whole || !level {
         return Err(Wait::CaughtUp(pod));

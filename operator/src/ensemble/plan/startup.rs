@@ -172,7 +172,7 @@ fn check_claims(
     fail(Reason::VolumesDeleted, message)
 }
 
-/// Whether a quorum of other voters has all data of the server `id`.
+/// Whether a quorum of other voters is in sync, and the server `id` has no data that the leader lacks.
 pub(super) fn is_redundant(observed: &Observed, quorum: &Quorum, id: u8) -> bool {
     quorum.synced_besides(id) >= quorum.members.quorum() && check_no_conflict(observed, id).is_ok()
 }

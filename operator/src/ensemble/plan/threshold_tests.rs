@@ -129,12 +129,12 @@ fn unready_follower_is_classified_outdated_and_unready_after_the_grace_period() 
 }
 
 #[test]
-fn joining_server_gets_a_vote_only_if_it_lags_by_at_most_1000_transactions() {
+fn joining_server_gets_a_vote_only_if_it_lags_by_at_most_a_second() {
     let three = valid(3);
     let step = |lag| {
         let mut observed = with_joiner(healthy(&three, 1), &three, 4, 1);
         let learners = &mut observed.voter_mut(1).report.as_mut().unwrap().learners;
-        learners.last_mut().unwrap().lag = lag;
+        learners.last_mut().unwrap().lag_ms = lag;
         plan(&bootstrapped(3, 5), &observed, now()).step
     };
     assert!(matches!(

@@ -5,6 +5,8 @@
 //!
 //! No state is kept between reconciles: the sizes in the claims and in the StatefulSet show the progress.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::Reason;
 
@@ -164,7 +166,7 @@ fn plan_expansion(
             .iter()
             .filter(|(_, volume, _)| volume.capacity.is_some());
         // Expand the volume of a voter that is down first: that risks nothing, and a full volume may be why it is down.
-        let present = |id: &u8| others.quorum.synced_voters.contains(id);
+        let present = |id: &u8| others.quorum.following.contains(id);
         let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
             return going(Err(Wait::VolumesProvisioned));
         };
@@ -299,7 +301,7 @@ fn recreate(
     if set.terminating {
         return Err(Wait::SetDeleted);
     }
-    check_idle(ensemble, observed, others, now)?;
+    check_idle(ensemble, observed, others, &BTreeSet::new(), now)?;
     let mut volumes = observed.all_volumes(ensemble);
     let is_used = |id: u8| ensemble.replicas_up_to(id) <= set.replicas;
     if let Some((_, owned, _)) = volumes.find(|(id, v, _)| is_used(*id) && v.is_owned_by_workload())
@@ -310,11 +312,12 @@ fn recreate(
     Ok(recreation(ensemble, set))
 }
 
-/// Checks that all voters are stable, and that no other operation is in progress.
+/// Checks that all voters outside `except` are stable, and that no other operation is in progress.
 pub(super) fn check_idle(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     others: OtherOperations<'_>,
+    except: &BTreeSet<u8>,
     now: Timestamp,
 ) -> Result<(), Wait> {
     if *others.rollout != Rollout::Done {
@@ -326,7 +329,7 @@ pub(super) fn check_idle(
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
         return Err(Wait::PodStopped(voter.pod.clone()));
     }
-    rollout::check_all_stable(ensemble, observed, others.quorum, now)
+    rollout::check_stable(ensemble, observed, others.quorum, except, now)
 }
 
 fn recreation(ensemble: &ValidatedEnsemble, set: &ServerSet) -> Step {

@@ -46,7 +46,7 @@ pub(super) fn wants_votes(ensemble: &ValidatedEnsemble, quorum: &Quorum) -> bool
     role != Some(SiteRole::Standby) && !is_fenced(ensemble, quorum)
 }
 
-/// Picks the member of `ids` that loses its vote next: an absent one first, and the leader last.
+/// Picks the member of `ids` that loses its vote next: one that is not in sync first, and the leader last.
 pub(super) fn next_to_leave(quorum: &Quorum, ids: &BTreeSet<u8>) -> Option<u8> {
     let ids = ids.iter().copied();
     ids.max_by_key(|id| {

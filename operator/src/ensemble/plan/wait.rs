@@ -28,6 +28,10 @@ pub(crate) enum Wait {
     Following(Vec<String>),
     #[error("waiting for {0} to be in sync with the leader")]
     CaughtUp(String),
+    #[error("waiting for {0}, which lags behind the leader")]
+    Lagging(String),
+    #[error("waiting until a quorum without {0} has logged all commits")]
+    Logged(String),
     #[error("{0} refuses the leader to protect its data; see the condition Degraded")]
     Conflict(String),
     #[error(

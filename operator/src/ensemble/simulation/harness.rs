@@ -18,7 +18,7 @@ use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::tap::{Pause, Planned, Tap};
 use crate::ensemble::model::{NAMESPACE, World};
-use crate::ensemble::{reconcile, tenant};
+use crate::ensemble::{lag_poll, reconcile, tenant};
 use crate::error::ReconcileError;
 use crate::failpoints::Failpoints;
 use crate::fixtures::defaults;
@@ -227,6 +227,12 @@ impl Harness {
             }
         }
         planned
+    }
+
+    /// Polls the leader of the first site, and returns the number of reconciles that this triggers.
+    pub(crate) fn poll_lag(&mut self) -> usize {
+        let operator = self.runtime.block_on(self.sites[0].running_operator());
+        self.runtime.block_on(lag_poll::poll(&operator, None)).len()
     }
 
     /// Lets the deposed operator of a site finish its reconcile.

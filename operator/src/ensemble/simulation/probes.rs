@@ -1,4 +1,5 @@
-//! Tests whether the conditions are true, by killing a voter in a copy of the world in which no operator runs.
+//! Tests whether the conditions are true, by comparing them with the servers, and by killing a voter in a copy of the
+//! world in which no operator runs.
 
 use std::sync::Arc;
 
@@ -30,6 +31,7 @@ impl Harness {
     }
 
     fn probe(&mut self, world: &World, planned: &Planned) -> Result<(), String> {
+        world.with(|cluster, zab| cluster.check_conditions(zab))?;
         let says = |kind, status: &str| world.cluster().condition(kind)["status"] == status;
         let is_safe = says("DisruptionSafe", "True");
         let is_healthy = says("Degraded", "False") && says("Ready", "True");

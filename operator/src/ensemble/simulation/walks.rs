@@ -11,8 +11,8 @@
 mod advice;
 mod edits;
 mod faults;
+mod lag;
 mod mistakes;
-
 mod repairs;
 mod restores;
 mod tenant_lives;

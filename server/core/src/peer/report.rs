@@ -6,7 +6,7 @@ use crate::capacity::CapacityStatus;
 use crate::config::PeerConfig;
 use crate::db::HistoryState;
 use crate::io::{ConnId, DiskSeq, ShedScope};
-use crate::status::{Phase, Status};
+use crate::status::{DiskLag, Phase, Status};
 use crate::time::Mono;
 use crate::zab::leader::Leading;
 
@@ -65,6 +65,10 @@ impl Peer {
             pending_syncs: leading.map_or(0, |l| l.pending_syncs()),
             disk_busy_since: local.disk.busy_since(),
             disk_backlog_bytes: local.disk.backlog_bytes(),
+            disk_lag: match &self.role {
+                Role::Leading(leading) => leading.disk_lag(),
+                Role::Draining | Role::Looking(_) | Role::Learner(_) => DiskLag::default(),
+            },
             txns_since_snapshot: local.snapshots.txns(),
             txns_in_memory: local.log.recent().len(),
             learners: match &self.role {

@@ -2,7 +2,7 @@
 
 use zk_core::PeerEvent;
 use zk_core::config::ClientLimits;
-use zk_core::status::TransferRefusal;
+use zk_core::status::{DiskLag, TransferRefusal};
 
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, three, write};
@@ -73,6 +73,24 @@ fn writes_queued_for_a_hung_disk_are_bounded_in_every_server_role() {
         c.run(3000);
         assert!(c.status(sick).serving, "server {sick}");
     }
+}
+
+#[test]
+fn leader_reports_the_lag_of_its_own_disk_while_the_followers_commit() {
+    let mut c = three();
+    let (conn, _) = c.connect(1, None);
+    assert_eq!(c.status(3).disk_lag, DiskLag::default());
+    c.hang_disk(3);
+    c.send(1, conn, 1, create("/a", 0));
+    let first = c.status(3).disk_lag;
+    c.run(1500);
+    c.send(1, conn, 2, create("/b", 0));
+    assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
+    assert!(first.since.is_some());
+    assert_eq!(c.status(3).disk_lag, DiskLag { txns: 2, ..first });
+    c.heal_disk(3);
+    c.run(100);
+    assert_eq!(c.status(3).disk_lag, DiskLag::default());
 }
 
 #[test]

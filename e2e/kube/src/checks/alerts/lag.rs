@@ -87,7 +87,8 @@ fn chosen(bench: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<St
     Ok(pod_name(found.context("no such pod")?))
 }
 
-fn slow(bench: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
+/// Limits the link to a pod until the result is dropped.
+pub(in crate::checks) fn slow(bench: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
     let pod = pod(bench, name)?;
     let word = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str);
     PodThrottle::new(

@@ -174,7 +174,7 @@ fn network_policy_opens_the_server_ports_to_own_pods_and_to_the_other_clusters()
 #[test]
 fn multi_cluster_pod_disruption_budget_counts_only_local_voters() {
     for (replicas, voters, policy) in [
-        (1, &[1, 9, 17][..], None),
+        (1, &[1, 9, 17][..], Some("AlwaysAllow")),
         (1, &[1, 9, 10], Some("IfHealthyBudget")),
         (2, &[1, 9, 10], Some("IfHealthyBudget")),
         (3, &[1, 2, 3], Some("AlwaysAllow")),

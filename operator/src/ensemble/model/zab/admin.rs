@@ -1,6 +1,6 @@
 //! The admin API of the modelled servers. An error is the message of a refusal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_admin::site::{
     Answer, ExternalStatus, RegistryWrite, Survey, SurveyedServer, VersionedRegistry,
@@ -35,10 +35,15 @@ impl Zab {
             Some(_) => Role::Follower,
         };
         let learners = self.followers(id).into_iter().filter(|other| *other != id);
+        let lag_txns = |key| u64::try_from(self.servers[&key].queue.len()).unwrap();
+        let lag_ms = |key| self.servers[&key].lag_s().unsigned_abs() * 1000;
+        let leads = server.leader == Some(id);
         let learner = |key| LearnerPage {
             server_id: self.vote_of(key).unwrap_or(key),
             voter: self.is_voter_in(&disk.config, key),
             synced: true,
+            lag_txns: lag_txns(key),
+            lag_ms: lag_ms(key),
             ..LearnerPage::default()
         };
         Some(StatusPage {
@@ -68,7 +73,10 @@ impl Zab {
             },
             leader: server.leader.map(|key| key % OLD_BASE),
             epoch: disk.epoch,
-            zxid_logged: Zxid::from_u64(disk.zxid()),
+            zxid_logged: Zxid::from_u64(self.received_zxid(id)),
+            zxid_committed: Zxid::from_u64(self.received_zxid(id)),
+            disk_lag_txns: if leads { lag_txns(id) } else { 0 },
+            disk_lag_ms: if leads { lag_ms(id) } else { 0 },
             config: ConfigPage {
                 version: disk.config.version.to_string(),
                 voters: disk.config.voters.iter().copied().collect(),
@@ -100,12 +108,7 @@ impl Zab {
         Answer::External(ExternalStatus {
             version: Some("3.9.4".to_owned()),
             mode: Some(page.role),
-            zxid: Some(
-                self.servers[&to]
-                    .disk
-                    .zxid()
-                    .max(u64::from(page.epoch) << 32),
-            ),
+            zxid: Some(page.zxid_logged.as_u64().max(u64::from(page.epoch) << 32)),
             config_version: shows_config.then_some(page.config.version),
             members: if shows_config {
                 page.config.members
@@ -208,6 +211,10 @@ impl Zab {
         {
             self.journal
                 .fail(format!("a vote moves although server {id} is static"));
+        }
+        if after.voters != before.voters {
+            let step = format!("the voters change to {:?}", after.voters);
+            self.check_keeps_up(&after, &BTreeSet::new(), &step);
         }
         Ok(self.propose(leader, Some(after), self.reach_percent))
     }

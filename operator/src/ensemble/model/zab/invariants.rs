@@ -43,13 +43,16 @@ impl Zab {
         }
     }
 
-    /// Records that an operator stops a server. If that is an in-sync voter, no other may be away for the same reason.
+    /// Records that an operator stops a server. If that is an in-sync voter, no other may be away for the same reason,
+    /// and the others must keep up with the leader.
     pub(crate) fn note_stop(&mut self, key: u8) {
         let (Some(leader), Some(id)) = (self.leader_of(key), self.vote_of(key)) else {
             return;
         };
         if self.servers[&leader].disk.config.voters.contains(&id) {
-            self.check_none_away(id, &format!("voter {id} is stopped"));
+            let step = format!("voter {id} is stopped");
+            self.check_none_away(id, &step);
+            self.check_keeps_up(&self.config(), &[key].into(), &step);
             self.away
                 .insert(id, self.servers[&key].process.unwrap().instance);
         }

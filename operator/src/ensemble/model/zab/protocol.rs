@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_admin::status::BlockerPage;
 
-use super::{Entry, Zab};
+use super::{Entry, Queued, Zab, now_s};
 use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
 
@@ -81,8 +81,10 @@ impl Zab {
     }
 
     fn follow(&mut self, id: u8, leader: u8) {
-        let of_leader = self.servers[&leader].disk.clone();
-        let server = self.server(id);
+        let mut source = self.servers[&leader].clone();
+        source.catch_up();
+        let (of_leader, server) = (source.disk, self.server(id));
+        server.queue.clear();
         if !server.is_static() && of_leader.config.version >= server.disk.config.version {
             server.disk.config = of_leader.config;
         }
@@ -121,6 +123,7 @@ impl Zab {
 
     /// Gives `followers` the history of `leader`, which commits all of it.
     pub(super) fn begin_epoch(&mut self, leader: u8, followers: &BTreeSet<u8>) {
+        self.server(leader).catch_up();
         let disk = &mut self.server(leader).disk;
         if let Some(proposed) = disk.proposed.take() {
             disk.config = proposed;
@@ -154,6 +157,7 @@ impl Zab {
                 self.server(*id).leader = None;
             }
         }
+        self.settle_queues();
     }
 
     /// Proposes a client's write. Returns whether it was acknowledged.
@@ -171,10 +175,10 @@ impl Zab {
         reach_percent: u64,
     ) -> bool {
         self.serial += 1;
-        let disk = &self.servers[&leader].disk;
+        let server = &self.servers[&leader];
         let (before, zxid) = (
-            disk.config.clone(),
-            disk.zxid().max(u64::from(disk.epoch) << 32) + 1,
+            server.disk.config.clone(),
+            server.last_zxid().max(u64::from(server.disk.epoch) << 32) + 1,
         );
         let entry = Entry {
             zxid,
@@ -197,7 +201,9 @@ impl Zab {
             self.journal
                 .record(format!("{zxid:#x} reaches only {reached:?}"));
         }
+        let may_queue = config.is_none() && self.commits_without_slow(leader, reached.clone());
         for id in followers {
+            let queues = may_queue && self.is_slow(id);
             let learns_commit = is_committed && (id == leader || self.dice.percent(reach_percent));
             let server = self.server(id);
             server.leader = (is_committed && reached.contains(&id)).then_some(leader);
@@ -205,7 +211,11 @@ impl Zab {
                 continue;
             }
             server.adopt(&before);
-            server.disk.log.push(entry);
+            let at_s = now_s();
+            server.queue.push(Queued { entry, at_s });
+            if !queues {
+                server.catch_up();
+            }
             match &config {
                 Some(config) if learns_commit => server.adopt(config),
                 Some(config) if !server.is_static() => server.disk.proposed = Some(config.clone()),

@@ -80,6 +80,7 @@ impl ConditionInputs<'_> {
             .or_else(|| site?.fault.clone())
             .or_else(|| self.safeguards.spec_refusal.clone())
             .or_else(|| self.failing_pod())
+            .or_else(|| self.lasting_lag())
             .or_else(|| self.outage(quorum))
             .or_else(|| self.stop.obstacle())
             .or_else(|| self.remote_outage())

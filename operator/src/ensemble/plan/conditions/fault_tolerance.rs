@@ -57,24 +57,18 @@ impl ConditionInputs<'_> {
                 "there is no leader with a quorum",
             ));
         }
-        // A voter that is stopping, or whose restart holds the sites' lease, may leave at any moment.
-        let mut absent = self.quorum.absent();
-        absent.extend(self.site.and_then(|site| site.restarting));
-        let is_stopping = |id: &&u8| self.observed.voters.get(id).is_some_and(|v| v.terminating);
-        absent.extend(members.voters.iter().filter(is_stopping));
+        let absent = self.unreliable_voters();
         if members.voters.difference(&absent).count() > members.quorum() {
             let message = "one voter may stop without the loss of the quorum";
             return Ok(Finding::new(Reason::OneVoterMayLeave, message));
         }
-        let absent: Vec<String> = absent.iter().map(|id| self.name_of(*id)).collect();
-        let message = match absent.join(", ") {
-            none if none.is_empty() => "the quorum needs both voters".to_owned(),
-            absent => format!("no voter may stop until {absent} follows the leader again"),
-        };
-        Err(Finding::new(Reason::NoVoterMayLeave, message))
+        Err(match absent.is_empty() {
+            true => Finding::new(Reason::NoVoterMayLeave, "the quorum needs both voters"),
+            false => self.until_in_sync("no voter may stop", &absent, Reason::NoVoterMayLeave),
+        })
     }
 
-    /// Computes whether a quorum survives the loss of any one node or zone. A site knows only where its own voters are,
+    /// Computes whether a quorum survives the loss of any one node or zone now. A site knows only where its own voters are,
     /// so any voter elsewhere may be anywhere.
     pub(super) fn fault_tolerant(&self, domain: &Domain) -> Condition {
         if let Some(finding) = self.without_votes() {
@@ -107,10 +101,24 @@ impl ConditionInputs<'_> {
             let message = self.decisive_place_message(noun, place, inside);
             return Condition::of(domain.kind, Err(Finding::new(domain.holds_quorum, message)));
         }
-        if places
-            .values()
-            .any(|inside| own.len() - inside.len() < needed)
-        {
+        if self.quorum.leader.is_none() {
+            return unknown(
+                Reason::NoLeader,
+                "there is no leader with a quorum".to_owned(),
+            );
+        }
+        let unreliable = self.unreliable_voters();
+        let reliable = &self.quorum.members.voters - &unreliable;
+        let decisive = |voters: &BTreeSet<u8>| {
+            let mut places = places.iter();
+            places.find(|(_, inside)| voters.difference(inside).count() < needed)
+        };
+        if let Some((place, _)) = decisive(&reliable) {
+            let risk = format!("the loss of {noun} {place} would stop writes");
+            let finding = self.until_in_sync(&risk, &unreliable, Reason::VoterOutOfSync);
+            return Condition::of(domain.kind, Err(finding));
+        }
+        if decisive(&(&reliable & &own)).is_some() {
             let message = format!(
                 "this site cannot see the {noun}s of the voters elsewhere; check that no {noun} has more than {} of \
                  the {all} voters",

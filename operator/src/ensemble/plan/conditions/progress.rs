@@ -60,10 +60,14 @@ impl ConditionInputs<'_> {
                 let message = "writing the new spec to the StatefulSet and other objects";
                 return Some(Finding::new(Reason::UpdatingObjects, message));
             }
-            (Rollout::Outdated { ids, wait }, _) => {
-                return Some(self.waiting_rollout(&counted(ids.len(), "voter"), wait.as_ref()));
+            (Rollout::Outdated { ids, wait }, scaling) if !self.scales_first() => {
+                let mut found = self.waiting_rollout(&counted(ids.len(), "voter"), wait.as_ref());
+                if let Scaling::Up { missing, .. } = scaling {
+                    found.message += &format!("; then {} to add", counted(*missing, "voter"));
+                }
+                return Some(found);
             }
-            (Rollout::Done, Scaling::Done) => return None,
+            (_, Scaling::Done) => return None,
             (_, Scaling::Up { missing, wait }) => (Reason::ScalingUp, missing, "add", wait),
             (_, Scaling::Down { to_prune, wait }) => {
                 (Reason::ScalingDown, to_prune, "remove", wait)
@@ -77,6 +81,11 @@ impl ConditionInputs<'_> {
             reason,
             format!("{voters} to {change}; {wait}"),
         ))
+    }
+
+    /// Whether the voters are being scaled while their rollout waits for its window.
+    fn scales_first(&self) -> bool {
+        *self.scaling != Scaling::Done && self.safeguards.is_waiting_for_window(self.rollout)
     }
 
     /// Describes a rollout that waits. A hold on restarts takes precedence over the rollout's own `wait`.
@@ -126,8 +135,12 @@ impl ConditionInputs<'_> {
                 operation_type::FORMING
             }
             _ if *self.stop == Stop::Starting => operation_type::STARTING,
-            (_, Rollout::Outdated { .. }, _) => operation_type::ROLLING_UPDATE,
-            _ if self.observers.outdated > 0 => operation_type::ROLLING_UPDATE,
+            (_, Rollout::Outdated { .. }, _) if !self.scales_first() => {
+                operation_type::ROLLING_UPDATE
+            }
+            _ if self.observers.outdated > 0 && !self.scales_first() => {
+                operation_type::ROLLING_UPDATE
+            }
             (_, _, Scaling::Up { .. }) => operation_type::SCALING_UP,
             (_, _, Scaling::Replacing { .. }) => operation_type::REPLACING,
             (_, _, Scaling::Down { .. }) => operation_type::SCALING_DOWN,
@@ -138,7 +151,7 @@ impl ConditionInputs<'_> {
             _ if matches!(self.growth, VolumeExpansion::InProgress { .. }) => {
                 operation_type::GROWING_VOLUMES
             }
-            (_, Rollout::ObjectsPending | Rollout::Done, Scaling::Done) => return None,
+            (_, _, Scaling::Done) => return None,
         };
         Some(Operation {
             kind: kind.to_owned(),

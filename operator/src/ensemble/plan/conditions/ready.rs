@@ -70,6 +70,7 @@ impl ConditionInputs<'_> {
         let unready = (old.filter(|old| old.reason == Reason::OldServerRunning))
             .or_else(|| refusal.clone().filter(|_| !is_formed))
             .or_else(|| (quorum.status != ConditionStatus::True).then(|| quorum.finding()))
+            .or_else(|| self.lagging_voters())
             .or_else(|| self.unready_voters())
             .or(refusal)
             .or_else(|| self.stop.obstacle())

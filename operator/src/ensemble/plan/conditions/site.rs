@@ -52,22 +52,16 @@ impl ConditionInputs<'_> {
                 return condition(False, Reason::SiteHoldsQuorum, message);
             }
         }
-        let synced = &self.quorum.synced_voters;
-        let is_decisive =
-            |site: &&SiteSummary| synced.iter().filter(|id| !has(site, id)).count() < needed;
+        let unreliable = self.unreliable_voters();
+        let is_decisive = |site: &&SiteSummary| {
+            let outside = voters.difference(&unreliable).filter(|id| !has(site, id));
+            outside.count() < needed
+        };
         if let Some(site) = sites.iter().find(is_decisive) {
-            let absent: Vec<String> = self
-                .quorum
-                .absent()
-                .iter()
-                .map(|id| self.name_of(*id))
-                .collect();
-            let message = format!(
-                "the loss of {} would cost the quorum until {} follows the leader again",
-                name(site),
-                absent.join(", ")
-            );
-            return condition(False, Reason::VoterOutOfSync, message);
+            let risk = format!("the loss of {} would cost the quorum", name(site));
+            let Finding { reason, message } =
+                self.until_in_sync(&risk, &unreliable, Reason::VoterOutOfSync);
+            return condition(False, reason, message);
         }
         let message = "any one site may fail without the loss of the quorum".to_owned();
         condition(True, Reason::SpreadOverSites, message)
@@ -134,10 +128,11 @@ impl ConditionInputs<'_> {
             .collect()
     }
 
-    /// Reports a voter elsewhere that is not in sync. A restart under the lease is expected,
+    /// Reports a voter elsewhere that does not follow the leader. A restart under the lease is expected,
     /// unless votes have been immovable for longer than a restart may take.
     pub(super) fn remote_outage(&self) -> Option<Finding> {
         let mut absent = self.absent_elsewhere();
+        absent.retain(|id, _| !self.quorum.lags(*id));
         let since = self.ensemble.site.as_ref()?.immovable_since;
         if let Some(id) = self.site?.restarting
             && !self.is_older(since, PROGRESS_DEADLINE_S)

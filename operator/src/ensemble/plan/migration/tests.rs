@@ -113,6 +113,7 @@ impl World {
         let pod = |id: u8, stops: bool| OldPod {
             ready_since: (!stops).then(|| seconds_ago(100)),
             report: (!stops).then(|| OldReport {
+                zxid: None,
                 mode: Some(if id == self.leader {
                     Role::Leader
                 } else {

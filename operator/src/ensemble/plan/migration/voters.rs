@@ -8,6 +8,7 @@ use quorate_preflight::Blocker;
 
 use super::{NextStep, tls};
 use crate::ensemble::observe::Observed;
+use crate::ensemble::plan::lag::Replication;
 use crate::ensemble::plan::quorum::{report_of, reported_leader};
 use crate::ensemble::plan::{Quorum, Step, TargetServer, Wait, startup};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -29,6 +30,8 @@ pub(super) struct MigrationVoters<'a> {
     /// Whether the final reconfiguration, which replaces the old servers' addresses with the new ones, may already have
     /// been requested.
     pub(super) is_finishing: bool,
+    /// The progress of the voter with each id, whether old or new.
+    replication: Replication,
 }
 
 impl<'a> MigrationVoters<'a> {
@@ -46,6 +49,7 @@ impl<'a> MigrationVoters<'a> {
             moved: BTreeSet::new(),
             returning: None,
             is_finishing: record.state == MigrationState::Finishing,
+            replication: Replication::default(),
         };
         // Also count the ids whose new server reports a vote: a recreated `ZkEnsemble` has lost its status, but its
         // volumes still hold the votes.
@@ -54,7 +58,29 @@ impl<'a> MigrationVoters<'a> {
         let is_open = |id: &u8| !moved.contains(id) && !voters.old_ids().contains(id);
         voters.returning = record.returning.filter(is_open);
         voters.moved = moved;
+        voters.replication = voters.measure().unwrap_or_default();
         voters
+    }
+
+    /// Compares the voters with the leader; `None` if no leader answers.
+    fn measure(&self) -> Option<Replication> {
+        let new_voter = |id: u8| report_of(self.observed, id).filter(|_| self.moved.contains(&id));
+        let logged = |id: u8| match new_voter(id) {
+            Some(report) => report.serving.then_some(report.zxid_logged),
+            None => self.old_report(id)?.zxid,
+        };
+        let leader = self.leader()?;
+        let of_leader = new_voter(leader);
+        let committed = of_leader
+            .map(|report| report.zxid_committed)
+            .or_else(|| logged(leader))?;
+        let logged = self.ids.iter().filter_map(|id| Some((*id, logged(*id)?)));
+        Some(Replication::measure(
+            committed,
+            of_leader,
+            logged,
+            &self.observed.earlier_commits,
+        ))
     }
 
     /// Returns the target stage: the one in the spec, or `Finish` once finishing has begun.
@@ -147,6 +173,18 @@ impl<'a> MigrationVoters<'a> {
 
     /// Returns why `id` has no in-sync voter, old or new; `None` if it has one.
     fn voter_problem(&self, id: u8) -> Option<String> {
+        self.absence(id).or_else(|| {
+            let pod = match self.moved.contains(&id) {
+                true => self.ensemble.pod_of(id),
+                false => self.spec.pod_of(id),
+            };
+            let lags = self.replication.lagging.contains_key(&id);
+            lags.then(|| format!("{pod} lags behind the leader"))
+        })
+    }
+
+    /// Returns why no voter with this id, old or new, follows the leader; `None` if one does.
+    fn absence(&self, id: u8) -> Option<String> {
         if self.moved.contains(&id) {
             let waits = || format!("{} does not vote yet", self.ensemble.pod_of(id));
             let waits = (!self.new_votes(id)).then(waits);
@@ -189,12 +227,15 @@ impl<'a> MigrationVoters<'a> {
                         || (is_leader_old && runs))
             })
         };
-        let is_synced = |id: &&u8| {
-            self.voter_problem(**id).is_none() || (self.moved.contains(id) && may_take_part(id))
-        };
+        let follows =
+            |id: &u8| self.absence(*id).is_none() || (self.moved.contains(id) && may_take_part(id));
+        let following: BTreeSet<u8> = self.ids.iter().copied().filter(follows).collect();
+        let keeps_up = |id: &u8| !self.replication.lagging.contains_key(id);
         Quorum {
             leader,
-            synced_voters: self.ids.iter().filter(is_synced).copied().collect(),
+            synced_voters: following.iter().copied().filter(keeps_up).collect(),
+            following,
+            replication: self.replication.clone(),
             members: self.ensemble.initial_membership(),
             old_voters: &self.ids - &self.moved,
             ..Quorum::default()

@@ -113,7 +113,7 @@ impl SiteView<'_> {
                 instance_id,
             } => match self.observed.voters.get(id) {
                 // The process of a terminating or force-deleted pod may still look healthy to the other sites.
-                None => self.quorum.synced_voters.contains(id),
+                None => self.quorum.following.contains(id),
                 Some(pod) if pod.terminating => self.quorum.members.voters.contains(id),
                 Some(pod) => {
                     let is_old = pod

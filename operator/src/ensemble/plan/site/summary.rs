@@ -6,7 +6,7 @@ use quorate_crd::{EXTERNAL_SITE, SiteServer, SiteServerState, SiteStatus, SiteSu
 
 use super::SiteView;
 use crate::ensemble::observe::SurveyedState;
-use crate::ensemble::plan::health::{follows_leader, is_lagging};
+use crate::ensemble::plan::health::follows_leader;
 use crate::ensemble::plan::quorum::report_of;
 use crate::ensemble::plan::vote_policy::is_fenced;
 use crate::members::printable;
@@ -105,7 +105,7 @@ impl SiteView<'_> {
             let why = blocker.as_ref().or(report.peer_failure.as_ref());
             return (SiteServerState::NotServing, why.map(|why| printable(why)));
         }
-        match is_lagging(observed, quorum, id) {
+        match quorum.lags(id) {
             true => (SiteServerState::Lagging, None),
             false => (SiteServerState::InSync, None),
         }

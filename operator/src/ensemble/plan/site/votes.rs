@@ -9,7 +9,7 @@ use super::SiteView;
 use crate::ensemble::condition::Finding;
 use crate::ensemble::membership::ServerLine;
 use crate::ensemble::observe::site::misaddressed_voters;
-use crate::ensemble::plan::health::{check_member_stable, follows_leader, is_lagging};
+use crate::ensemble::plan::health::{check_member_stable, follows_leader};
 use crate::ensemble::plan::quorum::{external_version, is_unsigned, report_of};
 use crate::ensemble::plan::scale::ScalePlan;
 use crate::ensemble::plan::vote_policy::{check_floor, is_fenced};
@@ -73,7 +73,7 @@ impl SiteView<'_> {
     pub(super) fn check_move(&self, change: &VoteMove) -> Result<(), Finding> {
         if change.joining.is_empty() && self.absent(change.leaving).is_some() {
             self.check_may_reconfigure()?;
-            return self.check_not_static(&self.quorum.synced_voters);
+            return self.check_not_static(&self.quorum.following);
         }
         self.check_members(change)?;
         self.check_connections(change)
@@ -81,7 +81,7 @@ impl SiteView<'_> {
 
     /// Returns `id` if it is a voter that is not in sync.
     pub(super) fn absent(&self, id: Option<u8>) -> Option<u8> {
-        id.filter(|id| self.quorum.absent().contains(id))
+        id.filter(|id| self.quorum.out_of_sync().contains(id))
     }
 
     /// Checks that the site has no conflict and is not fenced.
@@ -158,6 +158,9 @@ impl SiteView<'_> {
                     None if matches!(wait, Wait::Silent(..)) => {
                         Finding::new(Reason::Unreachable, wait)
                     }
+                    None if matches!(wait, Wait::Lagging(_)) => {
+                        Finding::new(Reason::VoterLagging, wait)
+                    }
                     None => Finding::new(Reason::VoterOutOfSync, wait),
                 }
             })?;
@@ -168,7 +171,7 @@ impl SiteView<'_> {
     fn check_member(&self, id: u8) -> Result<(), Wait> {
         let (observed, quorum) = (self.observed, self.quorum);
         check_member_stable(self.ensemble, observed, quorum, id, self.now)?;
-        if !follows_leader(observed, quorum, id) || is_lagging(observed, quorum, id) {
+        if !follows_leader(observed, quorum, id) {
             return Err(Wait::CaughtUp(self.name_of(id)));
         }
         let report = report_of(observed, id).filter(|_| !is_unsigned(observed, id));
@@ -188,7 +191,7 @@ impl SiteView<'_> {
 
     /// Whether only a reconfiguration can show whether the external voters accept one.
     pub(super) fn needs_probe(&self) -> bool {
-        let external = self.external(&self.quorum.synced_voters);
+        let external = self.external(&self.quorum.following);
         !external.is_empty()
             && !self.quorum.members.version.is_of_reconfiguration()
             && external

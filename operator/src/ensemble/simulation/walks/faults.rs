@@ -1,8 +1,9 @@
-//! Failures of operators, processes, pods, nodes, zones and volumes.
+//! Failures of operators, processes, pods, nodes, links, zones and volumes.
 
 use super::{Action, Walk, mistakes, repairs};
 use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::model::store::CLAIMS;
+use crate::ensemble::model::zab::Slowness;
 
 pub(super) const ALL: &[Action] = &[
     kill_operator,
@@ -11,6 +12,8 @@ pub(super) const ALL: &[Action] = &[
     crash_server,
     lose_pod,
     toggle_node,
+    toggle_slowness,
+    toggle_slowness,
     toggle_zone,
     lose_volume,
     lose_quorum,
@@ -59,6 +62,23 @@ fn toggle_node(walk: &mut Walk) {
                 .record(format!("the nodes of {:?} are down", cluster.nodes_down));
         });
     }
+}
+
+/// Gives a voter a slow link or a slow disk, or repairs all of them.
+fn toggle_slowness(walk: &mut Walk) {
+    let (id, slowness) = (
+        walk.pick(1..=5),
+        walk.pick([Slowness::Link, Slowness::Disk]),
+    );
+    let slow = id.zip(slowness).filter(|_| walk.chance(80));
+    walk.world.record(format!("slow: {slow:?}"));
+    walk.world.with(|_, zab| match slow {
+        Some((id, slowness)) => {
+            zab.slow.insert(id, slowness);
+            zab.keep_writing();
+        }
+        None => zab.speed_up(),
+    });
 }
 
 /// Brings back all zones of observers, and may take down one.

@@ -168,9 +168,9 @@ impl Walk {
     fn end_faults(&mut self) {
         self.world.resume_deposed(0);
         self.world.record("the faults end");
-        self.world.with(|cluster, _| {
+        self.world.with(|cluster, zab| {
             cluster.nodes_down.clear();
-
+            zab.speed_up();
             cluster.store.remove("resourcequotas", "quota");
         });
         self.site().correct_image();

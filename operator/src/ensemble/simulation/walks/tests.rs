@@ -44,6 +44,14 @@ fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early(
 }
 
 #[test]
+fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
+    check_mutants([
+        (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 0),
+        (Mutant::IgnoresLag, Faults, "=True, but", 0),
+    ]);
+}
+
+#[test]
 fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_existing_data() {
     check_mutants([
         (
@@ -119,7 +127,7 @@ fn same_seed_reproduces_the_same_simulation_run() {
 }
 
 #[track_caller]
-fn settle(walk: &mut Walk) {
+pub(super) fn settle(walk: &mut Walk) {
     if let Err(failure) = walk.settle() {
         panic!("{}", walk.world.explain(&failure));
     }

@@ -8,6 +8,7 @@ use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use super::container_manager::ContainerManager;
+use super::lag::Lag;
 use super::link::LinkState;
 use super::offers::Offers;
 use super::room::refuse_unlogged;
@@ -79,6 +80,8 @@ pub(crate) struct Broadcast {
     /// The highest zxid that each voter has acknowledged; acknowledgements are cumulative. Invariant: each came from
     /// the voter's current link, so no TRUNC or SNAP can have removed the transaction.
     acked: BTreeMap<Sid, Zxid>,
+    /// The lag of this server's own log, without which the followers can commit.
+    pub(super) disk_lag: Lag,
     pub(super) offers: Offers,
     pub(super) sessions: SessionTracker,
     /// The tokens of the ClickHouse sessions whose server has stopped (`replaced_sessions.rs`).
@@ -96,6 +99,8 @@ impl Broadcast {
     pub(super) fn new(local: &Local, epoch: Epoch, now: Now) -> Self {
         let sessions = SessionTracker::new(local.db.sessions(), local.cfg.tick_ms, now.mono);
         let last = local.db.last_applied();
+        let mut disk_lag = Lag::new(now.mono);
+        disk_lag.acked(last);
         Self {
             epoch,
             last,
@@ -108,6 +113,7 @@ impl Broadcast {
             has_commits_left: false,
             expiring: BTreeSet::new(),
             acked: BTreeMap::new(),
+            disk_lag,
             offers: Offers::default(),
             sessions,
             syncs: VecDeque::new(),
@@ -436,6 +442,7 @@ impl Leading {
                 }
             }
         }
+        b.disk_lag.sent(zxid, now.mono, spacing_ms);
         local.append_proposal(&entry, Some(OnDurable::SelfAck(zxid)), out);
         b.proposed_bytes += entry.raw.len() as u64;
         b.proposals.push_back(entry);
@@ -461,6 +468,9 @@ impl Leading {
             b.last
         );
         b.record_ack(sid, zxid);
+        if sid == self.me {
+            b.disk_lag.acked(zxid);
+        }
         self.commit_acked(local, now, out)
     }
 

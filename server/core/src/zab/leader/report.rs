@@ -5,7 +5,7 @@ use super::broadcast::Broadcast;
 use super::lag::LagReport;
 use super::link::{Link, LinkState};
 use crate::local::Local;
-use crate::status::LearnerStatus;
+use crate::status::{DiskLag, LearnerStatus};
 
 impl Leading {
     pub(crate) fn proposals_outstanding(&self) -> u64 {
@@ -15,6 +15,15 @@ impl Leading {
     /// Returns the number of `sync` requests, local or forwarded, that wait for a leadership confirmation or a commit.
     pub(crate) fn pending_syncs(&self) -> u64 {
         self.confirmations.syncs_len() + self.stage.broadcast().map_or(0, Broadcast::syncs_len)
+    }
+
+    /// Returns the proposals that are not durable on this server yet.
+    pub(crate) fn disk_lag(&self) -> DiskLag {
+        let lag = (self.stage.broadcast()).map(|b| b.disk_lag.of_follower(b.last()));
+        lag.map_or_else(DiskLag::default, |lag| DiskLag {
+            txns: lag.txns,
+            since: lag.since,
+        })
     }
 
     fn lag_report(&self, link: &Link, local: &Local) -> LagReport {

@@ -19,6 +19,7 @@ use crate::ensemble::model::clock;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::tap::Planned;
 use crate::ensemble::model::zab::Kind;
+use crate::ensemble::model::zab::Slowness;
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::simulation::harness::Harness;
 use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
@@ -129,8 +130,13 @@ fn disturb(world: &mut Harness, theme: Theme, had_leader: &mut [bool]) {
         (0..95, _) => advance(world, index, had_leader),
         (95..120, _) => world.run_kubernetes(index),
         (120..135, _) => world.zab().step(70),
-        (135..165, _) => world.pass(4),
-        (165..171, _) => world.sites[index].kill_operator(),
+        (135..163, _) => world.pass(4),
+        (163..165, _) => drop(world.round(2)),
+        (165..167, Some(id)) => {
+            world.record(format!("the link of {id} is slow"));
+            world.zab().slow.insert(id, Slowness::Link);
+        }
+        (167..171, _) => world.sites[index].kill_operator(),
         (171..173, Some(id)) => {
             world.record(format!("the process of {id} ends"));
             world.zab().stop(id);
@@ -158,6 +164,7 @@ fn disturb(world: &mut Harness, theme: Theme, had_leader: &mut [bool]) {
 fn heal(world: &mut Harness) {
     world.record("the network and the nodes are repaired");
     world.zab().isolated.clear();
+    world.zab().speed_up();
     for site in &mut world.sites {
         site.correct_image();
         site.manifest.suspend = false;

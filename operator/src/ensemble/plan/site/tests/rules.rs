@@ -239,7 +239,7 @@ fn lagging_voter_in_another_cluster_blocks_a_rollout() {
     });
     check_said(
         &plan,
-        "waiting for server 9 of site b (b-9.example) to be in sync",
+        "waiting for server 9 of site b (b-9.example), which lags",
     );
     assert_eq!(
         plan.site.unwrap().status.sites[1].servers[0].state,

@@ -1,0 +1,54 @@
+//! Triggers a reconcile of an ensemble at rest as soon as a voter falls behind.
+//!
+//! Lag changes no Kubernetes object, so no watch reports it. Until the next reconcile, the disruption budget would admit
+//! the eviction of a voter that the quorum needs. Polling only the leader costs the API server nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use kube::runtime::reflector::ObjectRef;
+use quorate_crd::ZkEnsemble;
+
+use super::context::Context;
+use super::plan::reports_all_in_sync;
+use crate::members::Members;
+
+/// Time between two rounds of requests.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Maximum number of requests in flight.
+const CONCURRENCY: usize = 16;
+
+/// Yields the ensembles in `namespace`, or in all namespaces, whose leader reports a voter that is not in sync.
+pub(super) fn triggers<M: Members>(
+    context: Arc<Context<M>>,
+    namespace: Option<String>,
+) -> impl Stream<Item = ObjectRef<ZkEnsemble>> + Send {
+    let rounds = stream::unfold((), move |()| {
+        let (context, namespace) = (context.clone(), namespace.clone());
+        async move {
+            tokio::time::sleep(INTERVAL).await;
+            Some((stream::iter(poll(&context, namespace.as_deref()).await), ()))
+        }
+    });
+    rounds.flatten()
+}
+
+/// Asks each leader once. One that does not answer is left to the watch on its pod and to the periodic reconcile.
+pub(super) async fn poll<M: Members>(
+    context: &Context<M>,
+    watched: Option<&str>,
+) -> Vec<ObjectRef<ZkEnsemble>> {
+    let leaders = stream::iter(context.cache.resting_leaders());
+    let answers = leaders.map(|(home, ip)| async move {
+        let (namespace, name) = home.split_once('/')?;
+        if watched.is_some_and(|watched| watched != namespace) {
+            return None;
+        }
+        let report = context.members.fetch_status(ip).await.ok()?;
+        (!reports_all_in_sync(&report)).then(|| ObjectRef::new(name).within(namespace))
+    });
+    let found: Vec<_> = answers.buffer_unordered(CONCURRENCY).collect().await;
+    found.into_iter().flatten().collect()
+}

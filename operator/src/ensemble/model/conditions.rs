@@ -1,0 +1,99 @@
+//! Compares the safety that the conditions and the disruption budget report with the true state of the servers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::kubelet::Pod;
+use super::sets::ordinals;
+use super::store::{items, text};
+use super::zab::Zab;
+
+/// The lag, in seconds, that `Ready` must not hide.
+const READY_LAG_S: i64 = 11;
+
+/// The lag, in seconds, that `Degraded` must not hide.
+const DEGRADED_LAG_S: i64 = 121;
+
+impl Cluster {
+    /// Checks the status of a reconcile that has observed the current state. A forced recovery can leave two leaders, for
+    /// which there is no single truth.
+    pub(crate) fn check_conditions(&self, zab: &Zab) -> Result<(), String> {
+        let says = |kind, status: &str| self.condition(kind)["status"] == status;
+        if zab.is_forced || self.condition("Ready")["reason"] == "Stopped" {
+            return Ok(());
+        }
+        let config = zab.config();
+        let voters = self.pods.iter();
+        let voters = voters.filter(|(_, pod)| config.voters.contains(&pod.server_id));
+        let voters: BTreeMap<u8, &String> =
+            voters.map(|(name, pod)| (pod.server_id, name)).collect();
+        let lagging = |seconds| {
+            zab.voters_behind(seconds)
+                .into_iter()
+                .find(|id| voters.contains_key(id))
+        };
+        if says("Ready", "True") && (zab.leaders().is_empty() || lagging(READY_LAG_S).is_some()) {
+            return Err("Ready=True, but a voter lags or has no leader".to_owned());
+        }
+        if let Some(id) = lagging(DEGRADED_LAG_S).filter(|_| says("Degraded", "False")) {
+            return Err(format!("Degraded=False, but voter {id} lags"));
+        }
+        // Each node of the model is in a zone of its own.
+        let mut nodes: BTreeMap<&str, BTreeSet<u8>> = BTreeMap::new();
+        for (id, name) in &voters {
+            let pod = self.store.get("pods", name);
+            let node = pod.map_or("", |pod| text(pod, "/spec/nodeName"));
+            nodes.entry(node).or_default().insert(*id);
+        }
+        let nodes: Vec<BTreeSet<u8>> = nodes.into_values().collect();
+        let losses = [
+            (
+                "DisruptionSafe",
+                voters.keys().map(|id| [*id].into()).collect(),
+            ),
+            ("NodeFaultTolerant", nodes.clone()),
+            ("ZoneFaultTolerant", nodes),
+            ("SiteFaultTolerant", vec![voters.keys().copied().collect()]),
+        ];
+        for (kind, losses) in losses.into_iter().filter(|(kind, _)| says(kind, "True")) {
+            if let Some(lost) = losses
+                .iter()
+                .find(|lost| !zab.has_prompt_quorum(&config, lost))
+            {
+                return Err(format!("{kind}=True, but writes stop without {lost:?}"));
+            }
+        }
+        let mut evictable = voters.iter().filter(|(_, name)| self.admits_eviction(name));
+        match evictable.find(|(id, _)| !zab.has_prompt_quorum(&config, &[**id].into())) {
+            Some((id, _)) if zab.has_lag() && self.ensemble()["spec"]["suspend"] != true => Err(
+                format!("the budget admits the eviction of voter {id}, which writes need"),
+            ),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Whether Kubernetes would evict the pod `name` of the voters' StatefulSet, if that pod is ready.
+    fn admits_eviction(&self, name: &str) -> bool {
+        let set = self.voter_set();
+        let budget = self.store.get("poddisruptionbudgets", &set);
+        let Some((budget, replicas)) = budget.zip(self.store.object("statefulsets", &set)) else {
+            return true;
+        };
+        let spec = &budget["spec"];
+        let exempt = items(&spec["selector"]["matchExpressions"][0]["values"]);
+        let is_covered =
+            |name: &str| name.starts_with(&set) && !exempt.contains(&Value::from(name));
+        let is_healthy = |(name, pod): &(&String, &Pod)| {
+            let object = self.store.object("pods", name);
+            is_covered(name) && pod.is_ready && object.is_some_and(|pod| !pod.is_terminating())
+        };
+        let count = |value: &Value| value.as_u64().map(|n| usize::try_from(n).unwrap());
+        let needed = count(&spec["minAvailable"]).unwrap_or_else(|| {
+            let away = count(&spec["maxUnavailable"]).unwrap();
+            ordinals(&replicas).len().saturating_sub(away)
+        });
+        !is_covered(name) || self.pods.iter().filter(is_healthy).count() > needed
+    }
+}
