@@ -159,7 +159,7 @@ fn changes_wait<T>(
         connections.into_inner() == 1,
         "the lock holder was disconnected"
     );
-    check_all_there(address, &load.finish()?)?;
+    check_all_there(bench, &load.finish()?)?;
     Ok(format!("{figures}; {held}"))
 }
 
