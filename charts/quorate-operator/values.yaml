@@ -130,6 +130,7 @@ monitoring:
     thresholds:
       noLeader: {for: 1m}
       quorumLost: {for: 1m}
+      # Longer than the restart of one voter.
       quorumAtRisk: {for: 5m}
       twoLeaders: {for: 1m}
       memberBlocked: {for: 1m}
@@ -137,7 +138,7 @@ monitoring:
       electionChurn: {window: 15m, elections: 3, criticalElections: 8}
       # 99th percentile of the duration of unplanned elections, in seconds.
       electionSlow: {seconds: 2, for: 5m}
-      # Median lag of a voter in the window, in seconds. At syncLimit (ten seconds) the leader disconnects the voter.
+      # Median lag of a voter in the window, in seconds. A leader can keep a lagging voter for many minutes.
       # A voter that synchronizes causes no warning for syncSeconds.
       voterSyncLag: {seconds: 3, syncSeconds: 240, window: 5m, for: 2m, criticalFor: 10m}
       # The same for an observer. Critical if all observers of a zone lag.

@@ -455,7 +455,7 @@ groups:
         $labels.ensemble }}.
     expr: |
       max by (namespace, ensemble) (
-        zke_condition{type="Progressing", status="False", reason="DeadlineExceeded"}
+        zke_condition{type=~"Progressing|Degraded", reason="DeadlineExceeded"}
       )
     for: 5m
     labels:
@@ -555,6 +555,12 @@ groups:
       max by (namespace, ensemble) (zk_synced_voters)
       or (ensemble:zk_config_voters:last * 0 unless ensemble:zk_serving_learners:count)
     record: ensemble:zk_synced_voters:current
+  - expr: |
+      group by (namespace, ensemble, member) (
+        zk_member_synced{role="voter"} == 1
+        or (zk_member_info and on (namespace, ensemble, pod, instance) zk_synced_voters)
+      )
+    record: member:zk_member_synced:voter
   - alert: ZkNoLeader
     annotations:
       description: '{{ $value }} servers answer, which is enough for a quorum, but
@@ -622,9 +628,7 @@ groups:
       ensemble:zk_synced_voters:current
       == on (namespace, ensemble) floor(ensemble:zk_config_voters:last / 2) + 1
       and on (namespace, ensemble) ensemble:zk_config_voters:last > 2
-      unless on (namespace, ensemble)
-        zke_operation_in_progress{operation=~"Forming|GrowingVolumes|ReplacingVolumes|RollingUpdate|Scaling.*"}
-      unless on (namespace, ensemble) zke_site_lease_held
+      unless on (namespace, ensemble) (member:zk_member_synced:voter unless member:zk_member_synced:voter offset 30s)
       unless on (namespace, ensemble)
         last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
     for: 5m
@@ -718,7 +722,10 @@ groups:
       site:zke_site_servers:answering > 0
       and on (namespace, ensemble, site) site:zke_site_servers:current{state="InSync"} == 0
       and on (namespace, ensemble) zke_site_leader == 1
-      unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
+      unless on (namespace, ensemble) (
+        zke_operation_in_progress{operation="Forming"}
+        unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"} offset 1h
+      )
     for: 10m
     labels:
       severity: warning
@@ -744,7 +751,11 @@ groups:
         }}/{{ $labels.ensemble }}.
     expr: |
       max by (namespace, ensemble, site) (zke_site_lease_held)
-      unless on (namespace, ensemble, site) changes(site:zke_site_servers:current{state="InSync"}[5m]) > 0
+      unless on (namespace, ensemble, site) (
+        changes(site:zke_site_servers:current{state="InSync"}[5m]) > 0
+        unless on (namespace, ensemble, site)
+          count_over_time(max by (namespace, ensemble, site) (zke_site_lease_held)[1h:1m]) > 55
+      )
     for: 15m
     labels:
       severity: warning
@@ -870,7 +881,8 @@ groups:
       summary: The tenant {{ $labels.tenant }} is not ready.
     expr: |
       max by (namespace, ensemble, tenant) (zkt_ready) == 0
-      and on (namespace, ensemble) zke_condition{type="Ready", status="True"} == 1
+      and on (namespace, ensemble) zke_condition{type="QuorumAvailable", status!="False"}
+      unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
     for: 15m
     labels:
       severity: warning

@@ -24,8 +24,8 @@ groups:
           member:zk_member_lag_seconds:placed
           and on (namespace, ensemble, member) zk_member_synced == 1
 
-      # The leader disconnects a voter that lags by syncLimit, an observer whose queue is full, and a member that does
-      # not synchronize within initLimit. These members then reconnect, so on a slow network the lag is a sawtooth with
+      # The leader disconnects a voter that makes no progress for syncLimit, an observer whose queue is full, and a member
+      # that does not synchronize within initLimit. These members then reconnect, so on a slow network the lag is a sawtooth with
       # gaps, and the member may never be in sync. The median detects that and ignores short peaks. A single
       # synchronization may take syncSeconds without a warning. That bound is needed because the servers put no time
       # limit on a snapshot transfer that makes progress.

@@ -2,9 +2,10 @@ groups:
   - name: quorate.operator
     rules:
       - alert: ZkeRolloutStalled
+        # Either condition may have a more urgent reason, such as Suspended.
         expr: |
           max by (namespace, ensemble) (
-            zke_condition{type="Progressing", status="False", reason="DeadlineExceeded"}
+            zke_condition{type=~"Progressing|Degraded", reason="DeadlineExceeded"}
           )
         for: $(rolloutStalled.for)
         labels:

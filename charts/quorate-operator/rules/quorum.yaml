@@ -2,7 +2,9 @@
 # group as the alerts that use them, because Prometheus evaluates groups at different times.
 #
 # Alerts exclude an ensemble whose operation was recently Stopped or Starting. The range is at least two minutes, to bridge
-# an operator failover. Starting ends after ten minutes, so an ensemble that does not come back still alerts.
+# an operator failover. Starting ends after ten minutes, so an ensemble that does not come back still alerts. The
+# operator also exports Stopped while the namespace is being deleted. Restarts and scaling mute nothing, because they may
+# wait for days.
 groups:
   - name: quorate.quorum
     rules:
@@ -48,6 +50,14 @@ groups:
         expr: |
           max by (namespace, ensemble) (zk_synced_voters)
           or (ensemble:zk_config_voters:last * 0 unless ensemble:zk_serving_learners:count)
+
+      # The same voters, one series for each.
+      - record: member:zk_member_synced:voter
+        expr: |
+          group by (namespace, ensemble, member) (
+            zk_member_synced{role="voter"} == 1
+            or (zk_member_info and on (namespace, ensemble, pod, instance) zk_synced_voters)
+          )
 
       - alert: ZkNoLeader
         expr: |
@@ -109,15 +119,13 @@ groups:
             {{ $value }} voters are in sync with a leader, which is not a majority. No writes are possible.
 
       - alert: ZkQuorumAtRisk
-        # Excludes ensembles of one or two voters, which have no redundancy to lose, and operations that stop a voter on
-        # purpose. ZkeRolloutStalled, or ZkSiteLeaseStuck for another site, fires if that voter does not return.
+        # Excludes ensembles of one or two voters, which have no redundancy to lose. A voter that returns restarts the
+        # timer, because in a rolling restart the next one may stop before a scrape sees all of them in sync.
         expr: |
           ensemble:zk_synced_voters:current
           == on (namespace, ensemble) floor(ensemble:zk_config_voters:last / 2) + 1
           and on (namespace, ensemble) ensemble:zk_config_voters:last > 2
-          unless on (namespace, ensemble)
-            zke_operation_in_progress{operation=~"Forming|GrowingVolumes|ReplacingVolumes|RollingUpdate|Scaling.*"}
-          unless on (namespace, ensemble) zke_site_lease_held
+          unless on (namespace, ensemble) (member:zk_member_synced:voter unless member:zk_member_synced:voter offset 30s)
           unless on (namespace, ensemble)
             last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
         for: $(quorumAtRisk.for)

@@ -32,13 +32,16 @@ groups:
           description: >-
             No server of site {{ $labels.site }} has answered for $(siteUnreachable.for). The site is down, or cut off from this one.
 
-      # Without a leader no site is in sync, and ZkQuorumLost fires. A site that joins may synchronize for a long time.
+      # Without a leader no site is in sync, and ZkQuorumLost fires. A site that joins may synchronize for an hour.
       - alert: ZkSiteLagging
         expr: |
           site:zke_site_servers:answering > 0
           and on (namespace, ensemble, site) site:zke_site_servers:current{state="InSync"} == 0
           and on (namespace, ensemble) zke_site_leader == 1
-          unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
+          unless on (namespace, ensemble) (
+            zke_operation_in_progress{operation="Forming"}
+            unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"} offset 1h
+          )
         for: $(siteLagging.for)
         labels:
           severity: warning
@@ -61,11 +64,16 @@ groups:
             part of the ensemble.
 
       # A rolling restart takes the site lease again for each server, so the holder may look constant. Its progress shows in the
-      # number of servers that are in sync.
+      # number of servers that are in sync. A server that keeps crashing changes that number too, so progress counts only until
+      # the lease has been held for 55 minutes of an hour.
       - alert: ZkSiteLeaseStuck
         expr: |
           max by (namespace, ensemble, site) (zke_site_lease_held)
-          unless on (namespace, ensemble, site) changes(site:zke_site_servers:current{state="InSync"}[5m]) > 0
+          unless on (namespace, ensemble, site) (
+            changes(site:zke_site_servers:current{state="InSync"}[5m]) > 0
+            unless on (namespace, ensemble, site)
+              count_over_time(max by (namespace, ensemble, site) (zke_site_lease_held)[1h:1m]) > 55
+          )
         for: $(siteLeaseStuck.for)
         labels:
           severity: warning

@@ -23,9 +23,11 @@ groups:
             {{ $labels.namespace }}/{{ $labels.ensemble }}. Writes beyond the quota are refused.
 
       - alert: ZkTenantNotReady
+        # Without a quorum, ZkQuorumLost fires instead. Tenants are created only after the bootstrap or the migration.
         expr: |
           max by (namespace, ensemble, tenant) (zkt_ready) == 0
-          and on (namespace, ensemble) zke_condition{type="Ready", status="True"} == 1
+          and on (namespace, ensemble) zke_condition{type="QuorumAvailable", status!="False"}
+          unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
         for: $(tenantNotReady.for)
         labels:
           severity: warning

@@ -143,3 +143,107 @@ tests:
           - {labels: '{alertname="ZkBackupFailing"}', value: 1}
           - {labels: '{alertname="ZkBackupLate"}', value: 1}
           - {labels: '{alertname="ZkBackupUnproven"}', value: 1}
+  - name: other failures outlast a start
+    interval: 1m
+    input_series:
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Stopped"}', values: '1x19 stale'}
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Starting"}', values: '_x20 1x9 stale'}
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="QuorumAvailable",status="True",reason="QuorumHealthy"}', values: '_x20 1x100'}
+      - {series: 'zk_elections_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",cause="leader_lost"}', values: '_x20 0+1x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="2"}', values: '_x20 0x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="10"}', values: '_x20 0+1x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="+Inf"}', values: '_x20 0+1x100'}
+      - {series: 'zk_elections_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",cause="leader_lost"}', values: '_x20 0+1x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="2"}', values: '_x20 0x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="10"}', values: '_x20 0+1x100'}
+      - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="+Inf"}', values: '_x20 0+1x100'}
+      - {series: 'zk_epoch{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 1+1x100'}
+      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0+1x100'}
+      - {series: 'zk_blocked{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",reason="conflict"}', values: '_x20 1x100'}
+      - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",member="3",role="voter"}', values: '_x20 60x100'}
+      - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",member="32",role="observer"}', values: '_x20 60x100'}
+      - {series: 'connection_rejected{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0+10x100'}
+      - {series: 'zk_limit_reached_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",limit="hold_time"}', values: '_x20 0+10x100'}
+      - {series: 'zk_sessions{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 100x100'}
+      - {series: 'zk_sessions_expired_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0+50x100'}
+      - {series: 'zk_disk_wait_seconds{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 30x100'}
+      - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="0.5"}', values: '_x20 0x100'}
+      - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="1"}', values: '_x20 0+9x100'}
+      - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0",le="+Inf"}', values: '_x20 0+9x100'}
+      - {series: 'zke_certificate_not_before_seconds{namespace="shop",ensemble="orders"}', values: '-7776000x120'}
+      - {series: 'zke_certificate_not_after_seconds{namespace="shop",ensemble="orders"}', values: '86400x120'}
+      - {series: 'zkt_nodes{namespace="shop",ensemble="orders",tenant="shop/solr"}', values: '90x120'}
+      - {series: 'zkt_nodes_limit{namespace="shop",ensemble="orders",tenant="shop/solr"}', values: '100x120'}
+      - {series: 'zkt_ready{namespace="shop",ensemble="orders",tenant="shop/solr"}', values: '0x120'}
+    promql_expr_test:
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 20m
+        exp_samples: []
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 47m
+        exp_samples:
+          - {labels: '{alertname="ZkCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="ZkConnectionsRejected"}', value: 1}
+          - {labels: '{alertname="ZkDiskStalled"}', value: 1}
+          - {labels: '{alertname="ZkElectionChurn"}', value: 1}
+          - {labels: '{alertname="ZkFsyncSlow"}', value: 1}
+          - {labels: '{alertname="ZkLimitReached"}', value: 1}
+          - {labels: '{alertname="ZkMemberBlocked"}', value: 1}
+          - {labels: '{alertname="ZkObserverSyncLag"}', value: 1}
+          - {labels: '{alertname="ZkSessionExpiryBurst"}', value: 1}
+          - {labels: '{alertname="ZkTenantNotReady"}', value: 1}
+          - {labels: '{alertname="ZkTenantQuotaLow"}', value: 1}
+          - {labels: '{alertname="ZkVoterSyncLag"}', value: 1}
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 95m
+        exp_samples:
+          - {labels: '{alertname="ZkCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="ZkConnectionsRejected"}', value: 1}
+          - {labels: '{alertname="ZkDiskStalled"}', value: 1}
+          - {labels: '{alertname="ZkElectionChurn"}', value: 1}
+          - {labels: '{alertname="ZkFsyncSlow"}', value: 1}
+          - {labels: '{alertname="ZkLimitReached"}', value: 1}
+          - {labels: '{alertname="ZkMemberBlocked"}', value: 1}
+          - {labels: '{alertname="ZkObserverSyncLag"}', value: 1}
+          - {labels: '{alertname="ZkSessionExpiryBurst"}', value: 1}
+          - {labels: '{alertname="ZkTenantNotReady"}', value: 1}
+          - {labels: '{alertname="ZkTenantQuotaLow"}', value: 1}
+          - {labels: '{alertname="ZkVoterSyncLag"}', value: 1}
+          - {labels: '{alertname="ZkElectionSlow"}', value: 1}
+          - {labels: '{alertname="ZkHandOverFailed"}', value: 1}
+  - name: the servers come back, but elect no leader
+    interval: 1m
+    input_series:
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Stopped"}', values: '1x19 stale'}
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Starting"}', values: '_x20 1x9 stale'}
+      - {series: 'up{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 1x30'}
+      - {series: 'zk_config_voters{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 3x30'}
+      - {series: 'zk_config_version{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 100x30'}
+      - {series: 'zk_serving{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0x30'}
+      - {series: 'zk_serving{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1"}', values: '_x20 0x30'}
+    promql_expr_test:
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 30m
+        exp_samples: []
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 33m
+        exp_samples:
+          - {labels: '{alertname="ZkNoLeader"}', value: 1}
+          - {labels: '{alertname="ZkQuorumLost"}', value: 1}
+  # The operator then exports nothing but the operation.
+  - name: the namespace is deleted, and its pods take twenty minutes to stop
+    interval: 1m
+    input_series:
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="QuorumAvailable",status="True",reason="QuorumHealthy"}', values: '1x4 stale'}
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Stopped"}', values: '_x5 1x19 stale'}
+      - {series: 'up{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '1x4 0x19 stale'}
+      - {series: 'zk_config_voters{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '3x4 stale'}
+      - {series: 'zk_config_version{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '100x4 stale'}
+      - {series: 'zk_synced_voters{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '3x4 stale'}
+      - {series: 'up{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1"}', values: '1x24 stale'}
+      - {series: 'zk_serving{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1"}', values: '1x4 0x19 stale'}
+      - {series: 'zkt_ready{namespace="shop",ensemble="orders",tenant="shop/solr"}', values: '1x4 0x20 stale'}
+    promql_expr_test:
+      - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
+        eval_time: 45m
+        exp_samples: []
