@@ -82,6 +82,10 @@ pub struct StatusPage<Id = i64> {
     pub learners: Vec<LearnerPage<Id>>,
     /// State of the leader election; present only while this server is looking for a leader.
     pub election: Option<ElectionPage>,
+    /// The latest epochs in which this process has served, newest first; `None` for a standalone server, and from releases
+    /// that record none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader_changes: Option<Vec<LeaderChangePage>>,
     /// TLS or SASL failures on connections with other servers in the last ten seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_failures: Option<Vec<String>>,
@@ -319,6 +323,20 @@ pub struct ElectionPage {
     pub voters: Vec<VoterPage>,
     /// The cause and the remedy if too few voters take part, as in the server's log.
     pub problem: Option<String>,
+}
+
+/// The election or leadership transfer after which a server first served in an epoch.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LeaderChangePage {
+    /// The epoch, which identifies the change on all servers.
+    pub epoch: u32,
+    /// Server id of the epoch's leader, which may also have led the previous epoch.
+    pub leader: i64,
+    /// Why this server looked for a leader, as in the label `cause` of `zk_elections_total`.
+    pub cause: String,
+    /// Time at which this server chose the leader, in ms since the Unix epoch.
+    pub at_ms: i64,
 }
 
 /// The last known vote and the reachability of one voter during an election.

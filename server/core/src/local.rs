@@ -339,6 +339,7 @@ impl Local {
         self.fence.has_served = true;
         self.duplicate = DuplicateRefusal::default();
         self.election.begin_serving();
+        out.push(Output::Event(PeerEvent::Serving { epoch }));
         for entry in self.log.take_tail() {
             self.apply(&entry, ApplySource::Tail, out);
         }

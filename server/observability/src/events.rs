@@ -108,6 +108,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
                 votes.unwrap_or_default()
             );
         }
+        PeerEvent::Serving { epoch } => debug!("serving in epoch {epoch}"),
         PeerEvent::ElectionInProgress { election, at } => {
             let looking_ms = at.as_ms().saturating_sub(election.since.as_ms());
             warn!(

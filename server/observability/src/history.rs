@@ -7,16 +7,19 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_admin::status::VoterPage;
+use quorate_admin::status::{LeaderChangePage, VoterPage};
 use serde::Serialize;
 use zk_core::Mono;
 use zk_core::status::{ElectionCause, ElectionStatus};
-use zk_wire::{Sid, Zxid};
+use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::election::election_page;
 
 /// Number of recent elections to keep.
 const ELECTIONS_MAX: usize = 100;
+
+/// Number of recent leader changes to keep. Every status response contains them.
+const LEADER_CHANGES_MAX: usize = 20;
 
 /// Number of recent slow fsyncs to keep.
 const SLOW_FSYNCS_MAX: usize = 50;
@@ -151,6 +154,7 @@ impl Fsyncs {
 #[derive(Debug)]
 pub struct History {
     elections: Mutex<Ring<Election>>,
+    leader_changes: Mutex<Ring<LeaderChangePage>>,
     fsyncs: Mutex<Fsyncs>,
     last_snapshot: Mutex<(Zxid, i64)>,
 }
@@ -159,6 +163,7 @@ impl Default for History {
     fn default() -> Self {
         Self {
             elections: Mutex::new(Ring::new(ELECTIONS_MAX)),
+            leader_changes: Mutex::new(Ring::new(LEADER_CHANGES_MAX)),
             last_snapshot: Mutex::default(),
             fsyncs: Mutex::new(Fsyncs {
                 slow: Ring::new(SLOW_FSYNCS_MAX),
@@ -172,6 +177,24 @@ impl History {
     /// Records a completed election.
     pub fn record_election(&self, election: Election) {
         locked(&self.elections).push(election);
+    }
+
+    /// Records that the latest election has led to serving in `epoch`. Rejoining the previous epoch is no leader change.
+    pub fn record_epoch(&self, epoch: Epoch) {
+        let change = locked(&self.elections)
+            .items
+            .back()
+            .map(|election| LeaderChangePage {
+                epoch: epoch.0,
+                leader: election.leader,
+                cause: election.cause.to_owned(),
+                at_ms: election.at_ms,
+            });
+        let mut changes = locked(&self.leader_changes);
+        let previous = changes.items.back().map(|change| change.epoch);
+        if let Some(change) = change.filter(|_| previous != Some(epoch.0)) {
+            changes.push(change);
+        }
     }
 
     /// Records an fsync of the transaction log that ended at `at_ms` (ms since the Unix epoch).
@@ -195,6 +218,12 @@ impl History {
     #[must_use]
     pub fn elections(&self) -> Vec<Election> {
         locked(&self.elections).newest_first()
+    }
+
+    /// Returns the recent leader changes, newest first.
+    #[must_use]
+    pub fn leader_changes(&self) -> Vec<LeaderChangePage> {
+        locked(&self.leader_changes).newest_first()
     }
 
     /// Returns the recent slow fsyncs, newest first.
@@ -233,6 +262,28 @@ mod tests {
         let took: Vec<u64> = history.elections().iter().map(|e| e.took_ms).collect();
         let expected: Vec<u64> = (150..250).rev().collect();
         assert_eq!(took, expected);
+    }
+
+    #[test]
+    fn only_the_election_that_leads_to_a_new_epoch_is_a_leader_change() {
+        let history = History::default();
+        for (at_ms, leader, cause, epoch) in [
+            (1, 3, ElectionCause::Start, Some(1)),
+            (2, 3, ElectionCause::LeaderLost, Some(1)),
+            (3, 2, ElectionCause::Transfer, None),
+            (4, 3, ElectionCause::LeaderLost, Some(3)),
+        ] {
+            history.record_election(Election::new(at_ms, Sid(leader), cause, 0, None));
+            if let Some(epoch) = epoch {
+                history.record_epoch(Epoch(epoch));
+            }
+        }
+        let changes = history.leader_changes();
+        let changes: Vec<_> = changes
+            .iter()
+            .map(|c| (c.at_ms, c.epoch, c.leader, c.cause.as_str()))
+            .collect();
+        assert_eq!(changes, [(4, 3, 3, "leader_lost"), (1, 1, 3, "start")]);
     }
 
     #[test]

@@ -609,6 +609,7 @@ impl Process {
             | PeerEvent::ContinuesAfterLoss { .. }
             | PeerEvent::Audited(_)
             | PeerEvent::ReadOnly { .. }
+            | PeerEvent::Serving { .. }
             | PeerEvent::Bootstrapped
             | PeerEvent::StartsRestored
             | PeerEvent::KeeperWrites { .. }

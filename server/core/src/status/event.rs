@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_wire::client::EventKind;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
-use zk_wire::{SessionId, Sid, Zxid};
+use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use super::{ElectionStatus, Phase, Synchronization};
 use crate::audit::AuditEntry;
@@ -240,6 +240,11 @@ pub enum PeerEvent {
         cause: ElectionCause,
         /// The final votes; `None` if the leader was chosen without an election.
         election: Option<Box<ElectionStatus>>,
+    },
+    /// The chosen leader has a quorum, and this server has begun to serve with it.
+    Serving {
+        /// The leader's epoch.
+        epoch: Epoch,
     },
     /// The election has not produced a leader yet. Emitted at growing intervals.
     ElectionInProgress {

@@ -110,6 +110,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
             Vec::new()
         },
         election: s.election.as_ref().map(|e| election_page(e, now)),
+        leader_changes: (!s.standalone).then(|| admin.context.history.leader_changes()),
         peer_failures: peer_failures(admin),
         duplicate_ids: admin.peer_failures.duplicate_ids(),
         uptime_ms: admin.context.clock.elapsed_ms(),

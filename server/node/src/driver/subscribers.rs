@@ -64,6 +64,7 @@ impl Subscribers {
                 let election = Election::new(at_ms, *leader, *cause, *took_ms, votes);
                 context.history.record_election(election);
             }
+            PeerEvent::Serving { epoch } => context.history.record_epoch(*epoch),
             _ => {}
         }
     }

@@ -120,6 +120,35 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
 }
 
 #[test]
+fn status_lists_each_leader_change_with_its_epoch_and_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut servers = start_all(&configs(dir.path()));
+    let mut expected = Vec::new();
+    for _ in 0..2 {
+        let frozen = servers.remove(leader_of(&servers));
+        frozen.signal(Signal::STOP);
+        let winner = leader_of(&servers);
+        let status = servers[winner].wait_serving();
+        let change = &status["leaderChanges"][0];
+        assert_eq!(change["cause"], "leader_lost", "{status}");
+        assert_eq!(change["leader"], status["serverId"]);
+        expected.insert(0, status["epoch"].clone());
+        frozen.signal(Signal::CONT);
+        wait_for("the former leader to follow", || {
+            let own = frozen.status()?;
+            (own["serving"] == true && own["epoch"] == status["epoch"]).then_some(())
+        });
+        servers.push(frozen);
+    }
+    for server in &servers {
+        let status = server.status().unwrap();
+        let changes = status["leaderChanges"].as_array().unwrap();
+        let epochs: Vec<_> = changes.iter().map(|c| c["epoch"].clone()).collect();
+        assert!(epochs.starts_with(&expected), "{status}");
+    }
+}
+
+#[test]
 fn without_a_quorum_probes_answer_and_sessions_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
