@@ -269,6 +269,7 @@ pub(crate) fn voter(
             peer_failure: None,
             duplicate_id: None,
             capacity: None,
+            leader_changes: Vec::new(),
             blocker: None,
             instance_id: "first".to_owned(),
             role: if id == leader {

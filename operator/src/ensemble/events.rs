@@ -1,14 +1,23 @@
 //! Publishes Kubernetes Events on the `ZkEnsemble`. Identical Events are merged into a series. A failure to publish is
 //! only logged.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use k8s_openapi::api::core::v1::ObjectReference;
+use k8s_openapi::api::events::v1::Event as EventObject;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Api, PostParams};
 use kube::runtime::events::{Event, EventType, Recorder};
-use kube::{Resource, ResourceExt};
+use kube::{Client, Resource, ResourceExt};
 use quorate_crd::{Recovery, ZkEnsemble};
 
-use super::status::Incident;
+use super::status::{Incident, LeaderChange};
+use crate::error::{ApiResultExt, ReconcileError};
+
+/// The source of the Events that bypass the `Recorder`.
+const REPORTER: &str = "quorate-operator";
 
 /// Kind of the related object of most Events.
 pub(super) const POD: &str = "Pod";
@@ -32,6 +41,75 @@ pub(super) async fn publish_incidents(
         };
         publish(recorder, object, event).await;
     }
+}
+
+/// Publishes an Event for each of the `changes` whose Event is not `known`, and returns the names of those that now exist.
+///
+/// The Event has the time of the change, and a name derived from its epoch. A later reconcile or another operator process
+/// can therefore publish it late, but not twice.
+pub(super) async fn publish_leader_changes(
+    client: &Client,
+    object: &ZkEnsemble,
+    changes: &[LeaderChange],
+    known: &BTreeSet<String>,
+) -> BTreeSet<String> {
+    let (ensemble, uid) = (object.name_any(), object.uid().unwrap_or_default());
+    let mut published = BTreeSet::new();
+    for change in changes {
+        let name = format!("{ensemble}.{uid}.{}", change.epoch);
+        if !known.contains(&name) {
+            let type_ = if change.is_planned {
+                "Normal"
+            } else {
+                "Warning"
+            };
+            let mut note = change.text.clone();
+            note.truncate(note.floor_char_boundary(NOTE_LEN_MAX));
+            let event = EventObject {
+                type_: Some(type_.to_owned()),
+                note: Some(note),
+                ..event_object(object, name.clone(), "LeaderChanged", change.at)
+            };
+            // A conflict means that the Event exists.
+            if let Err(error) = create(client, &event, &PostParams::default()).await
+                && !error.is_conflict()
+            {
+                tracing::warn!(reason = event.reason, %error, "cannot write an event");
+                continue;
+            }
+        }
+        published.insert(name);
+    }
+    published
+}
+
+/// Builds a normal Event about the ensemble, without a note.
+fn event_object(object: &ZkEnsemble, name: String, reason: &str, at: Timestamp) -> EventObject {
+    EventObject {
+        metadata: ObjectMeta {
+            name: Some(name),
+            namespace: object.namespace(),
+            ..ObjectMeta::default()
+        },
+        type_: Some("Normal".to_owned()),
+        reason: Some(reason.to_owned()),
+        action: Some("Observe".to_owned()),
+        event_time: Some(MicroTime(at)),
+        regarding: Some(object.object_ref(&())),
+        reporting_controller: Some(REPORTER.to_owned()),
+        reporting_instance: Some(REPORTER.to_owned()),
+        ..EventObject::default()
+    }
+}
+
+async fn create(
+    client: &Client,
+    event: &EventObject,
+    params: &PostParams,
+) -> Result<(), ReconcileError> {
+    let api = Api::namespaced(client.clone(), &event.namespace().unwrap_or_default());
+    let created = api.create(params, event).await;
+    created.map(drop).api_context("create an Event")
 }
 
 /// Publishes a warning Event that explains why the operator does not carry out the spec, or a part of it.

@@ -1,5 +1,7 @@
 //! The last stage of a reconcile: publishes its result as the status, Events, log lines and metrics.
 
+use std::collections::BTreeSet;
+
 use kube::runtime::controller::Action;
 use quorate_crd::{Reason, ZkEnsemble, ZkEnsembleStatus, condition_type};
 
@@ -74,6 +76,7 @@ pub(super) async fn outcome<M: Members>(
     log_changes(ensemble, persisted.previous.as_ref(), &plan);
     let inputs = metric_inputs(ensemble, observed, outcome.step_attempted);
     let published = publish_status(context, &persisted.object, &status, &inputs).await;
+    publish_leader_changes(context, &persisted.object, ensemble, observed).await;
     outcome.error.map_or(published, Err)?;
     Ok(Action::requeue(match outcome.rejections.is_empty() {
         true => plan.requeue_after,
@@ -108,6 +111,20 @@ pub(super) async fn blocked<M: Members>(
     }
     publish_status(context, object, &status, &MetricInputs::default()).await?;
     Ok(Action::requeue(blocked.requeue_after))
+}
+
+/// Publishes the leader changes that have no Event yet.
+async fn publish_leader_changes<M: Members>(
+    context: &Context<M>,
+    object: &ZkEnsemble,
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) {
+    let (cache, namespace, name) = (&context.cache, &ensemble.namespace, &ensemble.name);
+    let changes = status::leader_changes(observed, (context.clock)());
+    let known = cache.replace_leader_changes(namespace, name, BTreeSet::new());
+    let published = events::publish_leader_changes(&context.client, object, &changes, &known).await;
+    cache.replace_leader_changes(namespace, name, published);
 }
 
 /// Returns the `Degraded` condition if it is false, but has begun to name a part of the spec that has no effect.

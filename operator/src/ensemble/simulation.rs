@@ -12,6 +12,7 @@ mod credentials;
 mod failpoint_coverage;
 pub(super) mod harness;
 mod hung_calls;
+mod leader_changes;
 mod manual_edits;
 mod migrations;
 mod pod_dry_runs;

@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod incidents;
+mod leader_changes;
 
 use std::collections::BTreeSet;
 
@@ -15,6 +16,7 @@ use quorate_crd::{
 };
 
 pub use self::incidents::{Incident, incidents, new_incidents};
+pub use self::leader_changes::{LeaderChange, leader_changes};
 use super::backup;
 use super::build::ConnectStrings;
 use super::build::{FIELD_MANAGER, observer_selector};

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use quorate_admin::capacity::CapacityPage;
-use quorate_admin::status::{BlockerPage, LearnerPage, MigrationPage, SettingsPage, StatusPage};
+use quorate_admin::status::{
+    BlockerPage, LeaderChangePage, LearnerPage, MigrationPage, SettingsPage, StatusPage,
+};
 use quorate_admin::{History, Role};
 use quorate_crd::MemberRole;
 use serde::Deserialize;
@@ -94,6 +96,8 @@ pub struct MemberReport {
     pub duplicate_id: Option<i64>,
     /// The size of the data beside its limits, if the server reports them.
     pub capacity: Option<CapacityPage>,
+    /// The latest epochs in which the server process has served, with their leaders and causes.
+    pub leader_changes: Vec<LeaderChangePage>,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -124,6 +128,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             },
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
             capacity: page.capacity,
+            leader_changes: page.leader_changes.unwrap_or_default(),
             migration: page.migration,
             config: ReportedConfig {
                 version,

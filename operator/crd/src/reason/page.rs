@@ -48,6 +48,9 @@ const TAIL: &str = "
 `Evicted`, `Preempted`, `NodeLost` and `StoppedByKubelet` report why a pod was terminated. `ServerEnded` has the last
 error of a server that exited. `ChangeUndone` names the field manager whose change to an object the operator reverted.
 
+`LeaderChanged` reports each new epoch with its leader and [its cause](../runbooks/ZkElectionChurn.md#what-to-look-at). It is a warning
+if a failure caused it.
+
 `Rebalanced` and `NotRebalanced` report the end or a failure of a run of [`spec.rebalance`](../kubernetes/rebalance.md).
 ";
 

@@ -1,6 +1,6 @@
 //! In-memory results of earlier reconciles, which avoid repeated writes, dry runs and reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
@@ -29,11 +29,13 @@ pub struct ReconcileCache {
     files: Mutex<BTreeMap<String, BTreeMap<String, FileSettings>>>,
 }
 
-/// The ongoing problems of one ensemble that have already been reported.
+/// The ongoing problems and recent leader changes of one ensemble that have already been reported.
 #[derive(Debug, Default)]
 struct Reported {
     rejections: Vec<Rejection>,
     incidents: Vec<Incident>,
+    /// The names of the Events of leader changes.
+    leader_changes: BTreeSet<String>,
 }
 
 /// Record of the last successful apply of one object.
@@ -72,7 +74,19 @@ impl ReconcileCache {
         std::mem::replace(&mut reported.incidents, current)
     }
 
-    /// Forgets the ensemble's files, and which rejected objects and server incidents were already reported.
+    /// Records the names of the Events that exist for the ensemble's recent leader changes, and returns the previous ones.
+    pub(in crate::ensemble) fn replace_leader_changes(
+        &self,
+        namespace: &str,
+        name: &str,
+        current: BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        let mut reported = lock(&self.reported);
+        let reported = reported.entry(format!("{namespace}/{name}")).or_default();
+        std::mem::replace(&mut reported.leader_changes, current)
+    }
+
+    /// Forgets the ensemble's files, and everything that was reported about it.
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         let key = format!("{namespace}/{name}");
         lock(&self.reported).remove(&key);

@@ -57,6 +57,8 @@ pub(crate) struct Cluster {
     pub(crate) answers: Option<ApiFaults>,
     /// Whether the servers apply changed settings without a restart.
     pub(crate) take_settings: bool,
+    /// The leader changes that every server reports.
+    pub(crate) leader_changes: Vec<quorate_admin::status::LeaderChangePage>,
     /// The administrator's restrictions on certificate issuance.
     pub(crate) rules: IssuingRules,
     /// The admission rules of the fake API server.

@@ -277,6 +277,7 @@ impl Cluster {
         });
         Some(MemberReport {
             settings,
+            leader_changes: self.leader_changes.clone(),
             ..zab.report(id)?
         })
     }

@@ -166,6 +166,7 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         peer_failure: None,
         duplicate_id: None,
         capacity: None,
+        leader_changes: Vec::new(),
         blocker: None,
     }
 }
