@@ -68,7 +68,12 @@ pub async fn reconcile<M: Members>(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     // The large reconcile futures are boxed: inline, they would overflow the thread's stack.
-    let result = Box::pin(run_stages(context, namespace, name)).await;
+    let result = match Box::pin(run_stages(context, namespace, name)).await {
+        Err(error) if error.is_namespace_terminating() => {
+            Box::pin(report::namespace_terminating(context, namespace, name)).await
+        }
+        result => result,
+    };
     match result {
         Ok(next) => {
             let now = (context.clock)();
@@ -77,10 +82,6 @@ pub async fn reconcile<M: Members>(
         }
         // An object changed after it was read. Retry soon with fresh state, without counting a failure.
         Err(error) if error.is_conflict() => Ok(Action::requeue(requeue::CONFLICT)),
-        Err(error) if error.is_namespace_terminating() => {
-            tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
-            Ok(Action::requeue(requeue::INVALID))
-        }
         Err(error) => Err(error),
     }
 }
@@ -104,6 +105,11 @@ async fn run_stages<M: Members>(
         Err(invalid) => return report::blocked(context, &object, invalid.into()).await,
     };
     let mut observed = observe::cluster(&context.client, &context.members, &ensemble).await?;
+    // Kubernetes deletes the pods of a namespace first, and the `ZkEnsemble` only when the last pod has stopped.
+    let wants_voters = (observed.voter_set.as_ref()).is_some_and(|set| set.replicas > 0);
+    if wants_voters && observed.voters.values().all(|voter| voter.terminating) {
+        events::check_namespace(&context.client, &object, (context.clock)()).await?;
+    }
     observed.remembered_files = context.cache.files(&ensemble.home());
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let survey = observe::site::add_survey(&context.members, &credential, &ensemble, &mut observed);

@@ -162,6 +162,11 @@ impl Metrics {
         self.ensembles.reconcile_succeeded(namespace, name, now);
     }
 
+    /// Replaces the ensemble's gauges by the operation `Stopped`, which mutes the alerts about its servers.
+    pub(crate) fn mark_stopped(&self, namespace: &str, name: &str) {
+        self.ensembles.mark_stopped(namespace, name);
+    }
+
     /// Removes all metric series of the ensemble.
     pub(crate) fn forget(&self, namespace: &str, name: &str) {
         self.ensembles.forget(namespace, name);

@@ -217,7 +217,7 @@ reasons! {
         UpdatesPaused "`spec.updates.paused` is set";
         WaitingForTurn "the operator restarts another ensemble first, after an upgrade";
         Suspended "the operator changes nothing, because `spec.suspend` is set";
-        Stopped "no server runs, because `spec.stopped` is set";
+        Stopped "no server runs, because `spec.stopped` is set or the namespace is being deleted";
     }
     "Steps" "`Progressing` has one of these reasons while the operator takes a step. The step's event has the same one." {
         OutdatedFollower "restarts a follower with the new spec";

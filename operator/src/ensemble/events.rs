@@ -83,6 +83,31 @@ pub(super) async fn publish_leader_changes(
     published
 }
 
+/// Finds out with the dry run of an Event whether the namespace is being deleted. Such a namespace refuses every new object,
+/// so the operator needs no permission to read it.
+///
+/// # Errors
+///
+/// Fails only if the namespace is being deleted.
+pub(super) async fn check_namespace(
+    client: &Client,
+    object: &ZkEnsemble,
+    now: Timestamp,
+) -> Result<(), ReconcileError> {
+    let name = format!("{}.dry-run", object.name_any());
+    let params = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    match create(client, &event_object(object, name, "DryRun", now), &params).await {
+        Err(error) if !error.is_namespace_terminating() => {
+            tracing::warn!(%error, "cannot check whether the namespace is being deleted");
+            Ok(())
+        }
+        checked => checked,
+    }
+}
+
 /// Builds a normal Event about the ensemble, without a note.
 fn event_object(object: &ZkEnsemble, name: String, reason: &str, at: Timestamp) -> EventObject {
     EventObject {

@@ -137,7 +137,7 @@ use super::validate::ValidatedEnsemble;
 const STABILIZATION_S: i64 = 10;
 
 /// Seconds that a pod may take to serve clients before the rollout counts as stalled.
-const PROGRESS_DEADLINE_S: i64 = 600;
+pub(super) const PROGRESS_DEADLINE_S: i64 = 600;
 
 /// Seconds that a pod may take to start before it is reported as unavailable.
 const START_GRACE_S: i64 = 120;

@@ -14,7 +14,7 @@ use super::persist::PersistedPlan;
 use super::plan::Plan;
 use super::precheck::Blocked;
 use super::validate::ValidatedEnsemble;
-use super::{events, rejection, requeue, status};
+use super::{events, observe, rejection, requeue, status};
 use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::metrics::{MetricInputs, ObserverInfo};
@@ -88,13 +88,14 @@ pub(super) async fn outcome<M: Members>(
 ///
 /// # Errors
 ///
-/// Fails if the status write fails.
+/// Fails if the namespace is being deleted, or the status write fails.
 pub(super) async fn blocked<M: Members>(
     context: &Context<M>,
     object: &ZkEnsemble,
     blocked: Blocked,
 ) -> Result<Action, ReconcileError> {
     let (namespace, name) = name_of(object)?;
+    events::check_namespace(&context.client, object, (context.clock)()).await?;
     context.rollout_gate.skip(namespace, name);
     let (reason, message) = (blocked.reason.as_str(), blocked.message.as_str());
     tracing::warn!(
@@ -111,6 +112,26 @@ pub(super) async fn blocked<M: Members>(
     }
     publish_status(context, object, &status, &MetricInputs::default()).await?;
     Ok(Action::requeue(blocked.requeue_after))
+}
+
+/// Reports an ensemble whose namespace is being deleted as stopped, so that the end of its pods fires no alert.
+///
+/// # Errors
+///
+/// Fails if the `ZkEnsemble` cannot be read, or the status write fails.
+pub(super) async fn namespace_terminating<M: Members>(
+    context: &Context<M>,
+    namespace: &str,
+    name: &str,
+) -> Result<Action, ReconcileError> {
+    tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
+    context.forget(namespace, name);
+    context.metrics.mark_stopped(namespace, name);
+    if let Some(object) = observe::object(&context.client, namespace, name).await? {
+        let status = status::compose_terminating(&object, (context.clock)());
+        write_status(context, object, &status).await?;
+    }
+    Ok(Action::requeue(requeue::INVALID))
 }
 
 /// Publishes the leader changes that have no Event yet.

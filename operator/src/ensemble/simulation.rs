@@ -15,6 +15,7 @@ mod hung_calls;
 mod leader_changes;
 mod manual_edits;
 mod migrations;
+mod namespace_deletion;
 mod pod_dry_runs;
 mod privileges;
 mod probes;

@@ -12,7 +12,7 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, Resource};
 use quorate_crd::{
     Leader, Member, MemberRole, MemberState, ObserverCounts, ObserverZoneStatus, Operation, Reason,
-    Retention, VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
+    Retention, VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type, operation_type,
 };
 
 pub use self::incidents::{Incident, incidents, new_incidents};
@@ -22,7 +22,7 @@ use super::build::ConnectStrings;
 use super::build::{FIELD_MANAGER, observer_selector};
 use super::condition::{Condition, ConditionStatus};
 use super::observe::Observed;
-use super::plan::{Plan, Step, member_state};
+use super::plan::{PROGRESS_DEADLINE_S, Plan, Step, member_state};
 use super::routing;
 use super::validate::ValidatedEnsemble;
 use super::validate::tls::TlsSpec;
@@ -221,7 +221,7 @@ fn with_step_failure(plan: &Plan, failure: Option<String>) -> Vec<Condition> {
 }
 
 /// Builds the status of an ensemble that the operator cannot reconcile, e.g. because of an invalid spec. Only the
-/// conditions and `observedGeneration` change.
+/// conditions and `observedGeneration` change, and `Starting` ends at its deadline, because it mutes alerts.
 pub fn compose_blocked(
     object: &ZkEnsemble,
     reason: Reason,
@@ -259,9 +259,36 @@ pub fn compose_blocked(
         .chain(of_site.map(|kind| condition(kind, ConditionStatus::Unknown)))
         .collect();
     let previous = object.status.as_ref();
+    let is_overdue = |operation: &Operation| {
+        let age_s = (operation.started_at.as_ref()).map(|at| now.duration_since(at.0).as_secs());
+        operation.kind == operation_type::STARTING && age_s >= Some(PROGRESS_DEADLINE_S)
+    };
+    let operation = previous.and_then(|status| status.operation.clone());
     ZkEnsembleStatus {
         observed_generation: object.metadata.generation,
         conditions: conditions(previous, &planned, object.metadata.generation, now),
+        operation: operation.filter(|operation| !is_overdue(operation)),
+        ..previous.cloned().unwrap_or_default()
+    }
+}
+
+/// Builds the status of an ensemble whose namespace is being deleted. It omits the conditions that need an observation.
+pub fn compose_terminating(object: &ZkEnsemble, now: Timestamp) -> ZkEnsembleStatus {
+    let previous = object.status.as_ref();
+    let planned = [
+        condition_type::READY,
+        condition_type::QUORUM_AVAILABLE,
+        condition_type::PROGRESSING,
+    ]
+    .map(|kind| {
+        let message = "the namespace is being deleted";
+        Condition::new(kind, ConditionStatus::False, Reason::Stopped, message)
+    });
+    ZkEnsembleStatus {
+        observed_generation: object.metadata.generation,
+        conditions: conditions(previous, &planned, object.metadata.generation, now),
+        leader: None,
+        operation: None,
         ..previous.cloned().unwrap_or_default()
     }
 }

@@ -268,6 +268,14 @@ impl EnsembleCollector {
             .insert([namespace.to_owned(), name.to_owned()], samples);
     }
 
+    /// Replaces the ensemble's gauge samples with the operation `Stopped`.
+    pub(super) fn mark_stopped(&self, namespace: &str, name: &str) {
+        let labels = vec![operation_type::STOPPED.to_owned()];
+        let samples = vec![(Family::OperationInProgress, labels, 1.0)];
+        self.lock()
+            .insert([namespace.to_owned(), name.to_owned()], samples);
+    }
+
     /// Records the duration of a finished operation.
     pub(super) fn record_operation(
         &self,

@@ -70,6 +70,7 @@ impl Cluster {
                 "metadata": {"name": name}, "provisioner": "made-up", "allowVolumeExpansion": true,
             }))),
             ("get", _) => before.ok_or(404),
+            (_, "events") if query.contains("dryRun=All") => Ok(Object::new(body)),
             (_, "events") => {
                 Self::check_event(zab, &body);
                 Ok(Object::new(body))

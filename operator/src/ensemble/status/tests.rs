@@ -199,3 +199,21 @@ fn operation_keeps_its_start_time_across_reconciles() {
     let again = report_at(Some(&rests), &rolls, now());
     assert_eq!(since(&again), Some(Time(now())));
 }
+
+#[test]
+fn blocked_ensemble_keeps_its_operation_except_for_an_overdue_start() {
+    for (kind, age_s, is_kept) in [
+        (operation_type::STARTING, PROGRESS_DEADLINE_S - 1, true),
+        (operation_type::STARTING, PROGRESS_DEADLINE_S, false),
+        (operation_type::STOPPED, PROGRESS_DEADLINE_S, true),
+    ] {
+        let mut object = ensemble(3);
+        object.status.get_or_insert_default().operation = Some(Operation {
+            kind: kind.to_owned(),
+            step: String::new(),
+            started_at: Some(Time(seconds_ago(age_s))),
+        });
+        let status = compose_blocked(&object, Reason::InvalidSpec, "", now());
+        assert_eq!(status.operation.is_some(), is_kept, "{kind} {age_s}");
+    }
+}
