@@ -1,5 +1,7 @@
 //! The last stage of a reconcile: publishes its result as the status, Events, log lines and metrics.
 
+use std::collections::BTreeSet;
+
 use kube::runtime::controller::Action;
 use quorate_crd::{Reason, ZkEnsemble, ZkEnsembleStatus, condition_type};
 
@@ -12,7 +14,7 @@ use super::persist::PersistedPlan;
 use super::plan::Plan;
 use super::precheck::Blocked;
 use super::validate::ValidatedEnsemble;
-use super::{events, rejection, requeue, status};
+use super::{events, observe, rejection, requeue, status};
 use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::metrics::{MetricInputs, ObserverInfo};
@@ -74,6 +76,7 @@ pub(super) async fn outcome<M: Members>(
     log_changes(ensemble, persisted.previous.as_ref(), &plan);
     let inputs = metric_inputs(ensemble, observed, outcome.step_attempted);
     let published = publish_status(context, &persisted.object, &status, &inputs).await;
+    publish_leader_changes(context, &persisted.object, ensemble, observed).await;
     outcome.error.map_or(published, Err)?;
     Ok(Action::requeue(match outcome.rejections.is_empty() {
         true => plan.requeue_after,
@@ -85,13 +88,14 @@ pub(super) async fn outcome<M: Members>(
 ///
 /// # Errors
 ///
-/// Fails if the status write fails.
+/// Fails if the namespace is being deleted, or the status write fails.
 pub(super) async fn blocked<M: Members>(
     context: &Context<M>,
     object: &ZkEnsemble,
     blocked: Blocked,
 ) -> Result<Action, ReconcileError> {
     let (namespace, name) = name_of(object)?;
+    events::check_namespace(&context.client, object, (context.clock)()).await?;
     context.rollout_gate.skip(namespace, name);
     let (reason, message) = (blocked.reason.as_str(), blocked.message.as_str());
     tracing::warn!(
@@ -108,6 +112,40 @@ pub(super) async fn blocked<M: Members>(
     }
     publish_status(context, object, &status, &MetricInputs::default()).await?;
     Ok(Action::requeue(blocked.requeue_after))
+}
+
+/// Reports an ensemble whose namespace is being deleted as stopped, so that the end of its pods fires no alert.
+///
+/// # Errors
+///
+/// Fails if the `ZkEnsemble` cannot be read, or the status write fails.
+pub(super) async fn namespace_terminating<M: Members>(
+    context: &Context<M>,
+    namespace: &str,
+    name: &str,
+) -> Result<Action, ReconcileError> {
+    tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
+    context.forget(namespace, name);
+    context.metrics.mark_stopped(namespace, name);
+    if let Some(object) = observe::object(&context.client, namespace, name).await? {
+        let status = status::compose_terminating(&object, (context.clock)());
+        write_status(context, object, &status).await?;
+    }
+    Ok(Action::requeue(requeue::INVALID))
+}
+
+/// Publishes the leader changes that have no Event yet.
+async fn publish_leader_changes<M: Members>(
+    context: &Context<M>,
+    object: &ZkEnsemble,
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) {
+    let (cache, namespace, name) = (&context.cache, &ensemble.namespace, &ensemble.name);
+    let changes = status::leader_changes(observed, (context.clock)());
+    let known = cache.replace_leader_changes(namespace, name, BTreeSet::new());
+    let published = events::publish_leader_changes(&context.client, object, &changes, &known).await;
+    cache.replace_leader_changes(namespace, name, published);
 }
 
 /// Returns the `Degraded` condition if it is false, but has begun to name a part of the spec that has no effect.
