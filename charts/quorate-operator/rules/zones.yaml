@@ -18,9 +18,9 @@ groups:
 
       - alert: ZkZoneToleranceLost
         # Excludes ensembles with one voter, which can never tolerate the loss of a zone, and sites that the quorum does
-        # not need.
+        # not need. A voter that is away or lags makes the condition False too, but has alerts of its own.
         expr: |
-          max by (namespace, ensemble, reason) (zke_condition{type="ZoneFaultTolerant", status="False"})
+          max by (namespace, ensemble, reason) (zke_condition{type="ZoneFaultTolerant", reason="ZoneHoldsQuorum"})
           unless on (namespace, ensemble) ensemble:zk_config_voters:last == 1
           unless on (namespace, ensemble) ensemble:zke_site_voters:quorum_elsewhere
         for: $(zoneToleranceLost.for)
@@ -34,7 +34,7 @@ groups:
       - alert: ZkNodeToleranceLost
         # Has the same exclusions as ZkZoneToleranceLost.
         expr: |
-          max by (namespace, ensemble, reason) (zke_condition{type="NodeFaultTolerant", status="False"})
+          max by (namespace, ensemble, reason) (zke_condition{type="NodeFaultTolerant", reason="NodeHoldsQuorum"})
           unless on (namespace, ensemble) ensemble:zk_config_voters:last == 1
           unless on (namespace, ensemble) ensemble:zke_site_voters:quorum_elsewhere
         for: $(nodeToleranceLost.for)

@@ -87,3 +87,11 @@ tests:
               summary: The ensemble shop/orders would not survive the loss of a node.
               description: "The voters are placed so that the loss of one node would cost the quorum (NodeHoldsQuorum)."
               runbook_url: docs/runbooks/ZkNodeToleranceLost.md
+  - name: the voters are well placed, and one of them is away
+    interval: 30s
+    input_series:
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="NodeFaultTolerant",status="False",reason="VoterOutOfSync"}', values: '1x60'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: ZkNodeToleranceLost
+        exp_alerts: []

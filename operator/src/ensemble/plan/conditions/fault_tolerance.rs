@@ -214,6 +214,8 @@ mod tests {
         check(3, share, kind, "False NodeHoldsQuorum");
         check(5, share, kind, "True SpreadOverNodes");
         check(3, |o| o.missing(2), kind, "Unknown NodesUnknown");
+        check(3, |o| o.crashing(2), kind, "False VoterOutOfSync");
+        check(5, |o| o.crashing(2), kind, "True SpreadOverNodes");
     }
 
     #[test]

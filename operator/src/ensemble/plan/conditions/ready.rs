@@ -59,7 +59,7 @@ impl ConditionInputs<'_> {
     /// Counts the voters whose pods are ready, and which therefore receive connections from the Services.
     fn ready_count(&self) -> usize {
         self.members()
-            .filter(|(_, voter)| voter.is_some_and(|v| v.ready_since.is_some()))
+            .filter(|(_, voter)| voter.is_some_and(|v| v.ready_since.is_some() && !v.terminating))
             .count()
     }
 
