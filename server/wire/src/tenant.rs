@@ -51,6 +51,46 @@ pub fn login_path(user: &str) -> String {
     format!("{LOGINS_PATH}/{user}")
 }
 
+/// The record of a root, and the age of the znode at that path.
+///
+/// Invariant: a root that is the tenant's is not younger than the last write of its record. Only a superuser can write
+/// the record, so a client that creates the path again cannot pass it off as the tenant's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordedRoot<'a> {
+    /// The record's data: a JSON object whose first member is `tenant`.
+    pub record: &'a [u8],
+    /// The zxid of the record's last write.
+    pub record_mzxid: i64,
+    /// The zxid that created the root; `None` if the root is missing.
+    pub root_czxid: Option<i64>,
+}
+
+impl<'a> RecordedRoot<'a> {
+    /// Whether the root was created after the last write of its record.
+    #[must_use]
+    pub fn is_replaced(self) -> bool {
+        self.root_czxid
+            .is_some_and(|czxid| czxid > self.record_mzxid)
+    }
+
+    /// Whether a restore of the root from `earlier` must write the record again: the tenant has lost the root, and had
+    /// it in that state.
+    #[must_use]
+    pub fn is_regained_from(self, earlier: Self) -> bool {
+        let is_same_tenant = self.tenant().is_some() && self.tenant() == earlier.tenant();
+        is_same_tenant && earlier.is_held() && !self.is_held()
+    }
+
+    fn is_held(self) -> bool {
+        self.root_czxid.is_some() && !self.is_replaced()
+    }
+
+    fn tenant(self) -> Option<&'a [u8]> {
+        let rest = self.record.strip_prefix(br#"{"tenant":""#)?;
+        rest.split(|byte| *byte == b'"').next()
+    }
+}
+
 /// One accepted password of a tenant: the line `SCHEME VERIFIER SITE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PasswordEntry<'a> {

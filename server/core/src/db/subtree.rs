@@ -2,7 +2,8 @@
 //!
 //! They are ordinary transactions, so Apache ZooKeeper servers can replicate them and read the logs. Ephemeral nodes
 //! belong to their sessions: those of the earlier state are not recreated, and the current ones are kept. A sequence
-//! counter never decreases, or a new waiter could sort ahead of the holder of a lock.
+//! counter never decreases, or a new waiter could sort ahead of the holder of a lock. A tenant's root that was
+//! deleted or replaced becomes the tenant's again.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +42,8 @@ pub enum RestoreStep {
 }
 
 impl Database {
-    /// Returns a copy that has only the subtree at `path`, its ancestors and the built-in nodes.
+    /// Returns a copy that has only the subtree at `path`, its ancestors, the built-in nodes and the records of the
+    /// tenants' roots.
     #[must_use]
     pub fn only_subtree(&self, path: &str) -> Self {
         if path == "/" {
@@ -49,7 +51,10 @@ impl Database {
         }
         let mut only = Self::new();
         let above = ancestors(path).filter_map(|path| Some((path.to_owned(), self.node(path)?)));
-        for (path, node) in above.chain(self.tree.subtree(path)) {
+        for (path, node) in above
+            .chain(self.tree.subtree(path))
+            .chain(self.root_records())
+        {
             let acl_id = only.acls.acquire(self.acl_ref(&node));
             if only
                 .add(&path, node.data(), acl_id, node.header.stat)
@@ -145,6 +150,7 @@ impl<E> RestorePlanner<'_, E> {
     fn restore_node(&mut self, path: &str, then: &Node<'_>, parent_counter: i32) -> Result<(), E> {
         let (stat, acl) = (then.header.stat, self.earlier.acl_of(then));
         let list = || acl.as_deref().map(<[Acl]>::to_vec);
+        let mut renewal = self.present.root_record_renewal(self.earlier, path);
         let (sets_data, sets_acl) = match self.present.node(path) {
             _ if is_registry(path) => return Ok(()),
             Some(now) if is_ephemeral(&now) || is_server_managed(path) => return Ok(()),
@@ -152,20 +158,25 @@ impl<E> RestorePlanner<'_, E> {
                 let data = now.data() != then.data() || now.header.stat.version != stat.version;
                 let acl =
                     self.present.acl_of(&now) != acl || now.header.stat.aversion != stat.aversion;
-                if data || acl || now.header.stat.cversion < stat.cversion {
+                if data || acl || renewal.is_some() || now.header.stat.cversion < stat.cversion {
                     self.report(RestoreEffect::Changed, path)?;
                 }
                 (data, acl)
             }
             None => {
                 self.report(RestoreEffect::Added, path)?;
-                let create = CreateTxn {
+                let create = TxnBody::Create(CreateTxn {
                     data: then.to_bytes(),
                     acl: list(),
                     kind: kind_of(stat.ephemeral_owner),
                     ..empty_node(path, parent_counter)
+                });
+                // One transaction, so that the operator never sees the root as another client's.
+                let body = match renewal.take() {
+                    Some(renewal) => TxnBody::Multi(vec![create, renewal]),
+                    None => create,
                 };
-                self.write(path, TxnBody::Create(create))?;
+                self.write(path, body)?;
                 (stat.version != 0, stat.aversion != 0)
             }
         };
@@ -186,7 +197,7 @@ impl<E> RestorePlanner<'_, E> {
             };
             self.write(path, body)?;
         }
-        Ok(())
+        renewal.map_or(Ok(()), |renewal| self.write(path, renewal))
     }
 
     /// Restores the children of `parent` and its sequence counter. The root is passed as the empty path.
@@ -258,8 +269,8 @@ fn is_ephemeral(node: &Node<'_>) -> bool {
     node.header.is_ephemeral
 }
 
-/// Whether `path` belongs to a registry of the operator, which a restore leaves alone. Earlier logins of tenants would
-/// lock out their current passwords, and admit revoked ones.
+/// Whether `path` belongs to a registry of the operator, whose content a restore leaves alone. Earlier logins of
+/// tenants would lock out their current passwords, and admit revoked ones.
 fn is_registry(path: &str) -> bool {
     is_site_registry(path) || is_tenant_registry(path)
 }

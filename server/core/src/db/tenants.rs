@@ -5,15 +5,17 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use zk_wire::client::connect::{PASSWORD_LEN, session_password};
 use zk_wire::tenant::{
-    PasswordEntry, REGISTRY_PATH, SESSION_KEY_PATH, SessionKey, USER_PREFIX, login_path,
-    root_record_path,
+    PasswordEntry, REGISTRY_PATH, ROOTS_PATH, RecordedRoot, SESSION_KEY_PATH, SessionKey,
+    USER_PREFIX, login_path, root_record_path,
 };
+use zk_wire::txn::TxnBody;
 use zk_wire::{Acl, SessionId, Stat};
 
 use super::Database;
+use super::node::Node;
 
 /// Whether `path` is the registry of tenants or one of its descendants.
-pub(super) fn is_tenant_registry(path: &str) -> bool {
+pub(crate) fn is_tenant_registry(path: &str) -> bool {
     zk_wire::path::is_within(path, REGISTRY_PATH)
 }
 
@@ -26,6 +28,39 @@ impl Database {
     /// Whether `path` is the root of a tenant.
     pub(super) fn is_tenant_root(&self, path: &str) -> bool {
         !path.contains(':') && self.node(&root_record_path(path)).is_some()
+    }
+
+    /// Iterates over the records of the tenants' roots and their parents, from the top. They have no password.
+    pub(super) fn root_records(&self) -> impl Iterator<Item = (String, Node<'_>)> {
+        let registry = self.node(REGISTRY_PATH);
+        let registry = registry.map(|node| (REGISTRY_PATH.to_owned(), node));
+        registry.into_iter().chain(self.tree.subtree(ROOTS_PATH))
+    }
+
+    /// Returns the write that gives `root` back to its tenant, if restoring it from `earlier` needs one. It must not
+    /// precede the creation of the root.
+    pub(super) fn root_record_renewal(&self, earlier: &Self, root: &str) -> Option<TxnBody> {
+        if !earlier.has_tenants() || !self.is_tenant_root(root) {
+            return None;
+        }
+        let path = root_record_path(root);
+        let (now, then) = (self.node(&path)?, earlier.node(&path)?);
+        let is_regained =
+            (self.recorded_root(root, &now)).is_regained_from(earlier.recorded_root(root, &then));
+        is_regained.then(|| TxnBody::SetData {
+            path,
+            data: now.to_bytes(),
+            version: now.header.stat.version.wrapping_add(1),
+            reconfig: false,
+        })
+    }
+
+    fn recorded_root<'a>(&self, root: &str, record: &Node<'a>) -> RecordedRoot<'a> {
+        RecordedRoot {
+            record: record.data().unwrap_or_default(),
+            record_mzxid: record.stat().mzxid,
+            root_czxid: self.node(root).map(|node| node.stat().czxid),
+        }
     }
 
     /// Returns the password verifiers with which `user` may log in by `scheme`; `None` if it is no tenant's user name.

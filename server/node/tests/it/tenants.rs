@@ -14,7 +14,7 @@ use sha1::{Digest, Sha1};
 use zk_wire::digest_md5::client_verifier;
 
 use crate::limits::server;
-use crate::process::{Server, wait_for};
+use crate::process::{Server, quorate, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -119,8 +119,11 @@ fn rotated_tenant_password_keeps_access_to_old_nodes_and_the_old_one_works_until
         );
         provision(&server, name, password_login(name, scheme, "second", true));
         assert_eq!(["first", "second"].map(writes), [true, true], "{scheme}");
+        let mut connected = log_in(&server, name, scheme, "first").unwrap();
         provision(&server, name, password_login(name, scheme, "second", false));
         assert_eq!(["first", "second"].map(writes), [false, true], "{scheme}");
+        // The manual and the message of `Isolated` state this limit.
+        connected.set(&path, b"").unwrap();
         assert_eq!(
             apply(&server, name, &TenantAction::Release),
             TenantReply::Released
@@ -241,4 +244,43 @@ fn no_lock_can_be_taken_once_a_deletion_has_begun_and_a_new_tenant_lifts_that_fe
     assert!(client.get("/a", false).is_err());
     provision(&server, "a", Provision::default());
     client.create("/a/lock", b"", flags::EPHEMERAL).unwrap();
+}
+
+#[test]
+fn root_that_is_restored_from_the_backup_is_its_tenants_again() {
+    let (server, dir) = server(SETTINGS);
+    let url = format!("file://{}/backup", dir.path().display());
+    let run = |arguments: &[&str]| {
+        let mut command = quorate();
+        command.args(arguments).args(["--admin", &server.admin]);
+        let output = command
+            .arg("--data-dir")
+            .arg(dir.path().join("data"))
+            .output();
+        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+    };
+    for (name, recreated_by) in [("a", "nobody"), ("b", "operator"), ("c", "client")] {
+        let (root, data) = (format!("/{name}"), format!("/{name}/data"));
+        let wanted = password_login(name, "digest", "secret", true);
+        provision(&server, name, wanted.clone());
+        let mut client = log_in(&server, name, "digest", "secret").unwrap();
+        client.create_private(&data).unwrap();
+        let zxid = format!("--zxid={:#x}", client.last_zxid());
+        client.delete(&data).unwrap();
+        client.delete(&root).unwrap();
+        if recreated_by == "operator" {
+            provision(&server, name, wanted.clone());
+        } else if recreated_by == "client" {
+            client.create_private(&root).unwrap();
+            let reply = apply(&server, name, &TenantAction::Provision(wanted.clone()));
+            assert!(
+                matches!(reply, TenantReply::Refused(refusal) if refusal.reason == "PathExists")
+            );
+        }
+        run(&["backup", "run", &url, "--once"]);
+        run(&["restore", &url, "--path", &root, &zxid, "--yes"]);
+        provision(&server, name, wanted);
+        let mut client = log_in(&server, name, "digest", "secret").unwrap();
+        client.set(&data, b"").unwrap();
+    }
 }

@@ -8,7 +8,7 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::create::TTL_MAX_MS;
 use super::{Prep, split};
-use crate::db::{CONFIG_PATH, is_valid};
+use crate::db::{CONFIG_PATH, is_tenant_registry, is_valid};
 use crate::request::acl;
 use crate::request::cost::TXN_FRAME_BYTES;
 use crate::request::outstanding::FutureNode;
@@ -47,6 +47,10 @@ impl Prep<'_> {
                 ..
             } => {
                 let node = self.restorable(path)?;
+                // A root's record is written with the data that the plan has read, which must not undo a later change.
+                if is_tenant_registry(path) && *version != node.stat.version.wrapping_add(1) {
+                    return Err(ErrorCode::BadVersion);
+                }
                 Ok(self.write_data(path, node, data.as_ref(), *version))
             }
             TxnBody::Delete { path, .. } => {

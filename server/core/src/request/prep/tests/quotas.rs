@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn with_data(path: &str, data: &'static str) -> Write {
+pub(super) fn with_data(path: &str, data: &'static str) -> Write {
     let create = CreateRequest {
         data: Some(Bytes::from_static(data.as_bytes())),
         ..create_request(path, 0)

@@ -1,5 +1,6 @@
 //! Tests subtree restores through planning, preparation and application.
 
+use super::quotas::with_data;
 use super::*;
 use crate::db::{CONFIG_PATH, RestoreEffect, RestoreStep};
 
@@ -180,6 +181,96 @@ fn restoring_the_root_restores_quotas_with_correct_usage() {
         b.db.node(usage).unwrap().data(),
         earlier.node(usage).unwrap().data()
     );
+}
+
+const RECORD: &str = "/zookeeper/tenants/roots/:apps:a";
+
+const OF_SOLR: &str = r#"{"tenant":"shop/solr","sites":[""]}"#;
+
+/// Returns a tree in which the tenant `shop/solr` has the root `/apps/a`.
+fn with_tenant() -> Fixture {
+    let mut b = superuser();
+    let registry = [
+        "/zookeeper/tenants",
+        "/zookeeper/tenants/roots",
+        "/zookeeper/tenants/logins",
+    ];
+    all(&mut b, registry.map(|path| create(path, 0)));
+    all(
+        &mut b,
+        [
+            create("/apps", 0),
+            create("/apps/a", 0),
+            with_data(RECORD, OF_SOLR),
+        ],
+    );
+    b
+}
+
+fn is_root_recorded(b: &Fixture) -> bool {
+    let [root, record] = ["/apps/a", RECORD].map(|path| b.db.node(path).unwrap().stat());
+    root.czxid <= record.mzxid
+}
+
+#[test]
+fn restore_gives_a_deleted_or_replaced_root_back_to_its_tenant() {
+    for path in ["/", "/apps", "/apps/a"] {
+        for is_replaced in [false, true] {
+            let mut b = with_tenant();
+            let earlier = b.db.clone();
+            assert!(
+                earlier
+                    .only_subtree("/apps")
+                    .node("/zookeeper/tenants/logins")
+                    .is_none()
+            );
+            all(&mut b, [delete("/apps/a", 0)]);
+            all(&mut b, is_replaced.then(|| create("/apps/a", 0)));
+            restore(&mut b, &earlier, path);
+            assert!(is_root_recorded(&b), "{path} {is_replaced}");
+            assert_eq!(b.db.node(RECORD).unwrap().data(), Some(OF_SOLR.as_bytes()));
+        }
+    }
+}
+
+#[test]
+fn restore_gives_no_tenant_a_root_that_was_another_clients_or_another_tenants() {
+    let released = r#"{"tenant":"shop/solr","sites":[]}"#;
+    let of_kafka = r#"{"tenant":"shop/kafka","sites":[""]}"#;
+    for (was_replaced, record, expected) in [
+        (false, released, true),
+        (false, of_kafka, false),
+        (false, "", false),
+        (true, OF_SOLR, false),
+    ] {
+        let mut b = with_tenant();
+        if was_replaced {
+            all(&mut b, [delete("/apps/a", 0), create("/apps/a", 0)]);
+        }
+        let earlier = b.db.clone();
+        all(
+            &mut b,
+            [
+                delete("/apps/a", 0),
+                delete(RECORD, 0),
+                with_data(RECORD, record),
+            ],
+        );
+        restore(&mut b, &earlier, "/apps/a");
+        assert_eq!(is_root_recorded(&b), expected, "{was_replaced} {record}");
+    }
+}
+
+#[test]
+fn restore_of_a_root_fails_if_its_record_has_changed_since_the_plan() {
+    let mut b = with_tenant();
+    let earlier = b.db.clone();
+    all(&mut b, [delete("/apps/a", 0)]);
+    let planned = plan(&b, &earlier, "/apps/a").1.remove(0);
+    all(&mut b, [set(RECORD, 0)]);
+    check(&mut b, request(planned), -103);
+    b.apply();
+    assert!(b.db.node("/apps/a").is_none());
 }
 
 const PATHS: [&str; 8] = [
