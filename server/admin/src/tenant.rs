@@ -242,7 +242,7 @@ pub struct TenantUsage {
     pub has_earlier_acl: bool,
     /// Whether the server checks no ACLs (`skipACL`).
     pub skips_acls: bool,
-    /// Number of this site's earlier passwords that are still valid.
+    /// Number of valid passwords that are not the current one of any site.
     pub previous_passwords: u64,
 }
 

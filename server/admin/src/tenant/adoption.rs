@@ -40,7 +40,13 @@ pub(super) fn write(tree: &impl Tree, root: &str, acl: &[Acl], changes: &mut Cha
 /// Returns the earlier ACL that `root` has once `tenant` holds it.
 pub(super) fn earlier_acl(tree: &impl Tree, root: &str, tenant: &str) -> Vec<Acl> {
     let Some((_, current, _)) = tree.znode(root) else {
-        return Vec::new();
+        // The application of a deleted root may still lack the login.
+        let is_held = RootRecord::read(tree, root).is_some_and(|record| record.is_held_by(tenant));
+        return if is_held {
+            read(tree, root)
+        } else {
+            Vec::new()
+        };
     };
     let open = vec![Acl::world(perms::ALL)];
     let current = if current.is_empty() { &open } else { current };

@@ -154,7 +154,7 @@ fn overlap(request: &TenantRequest, other: &str, tenant: &str) -> Refusal {
 }
 
 /// Checks that the ensemble's owner consents if the root includes or lies below the `foreign` znode.
-pub(super) fn check_consent(
+fn check_consent(
     request: &TenantRequest,
     wanted: &Provision,
     foreign: Option<&str>,

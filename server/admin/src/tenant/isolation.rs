@@ -37,7 +37,7 @@ pub(super) fn measure(
         has_earlier_acl: wanted.keeps_earlier_acl
             && !adoption::read(tree, &request.root).is_empty(),
         skips_acls: auth.skips_acls,
-        previous_passwords: records::own_password_count(tree, request, &user).saturating_sub(1),
+        previous_passwords: records::previous_password_count(tree, &user),
         ..TenantUsage::default()
     };
     for (path, acl, stat) in tree.subtree(&request.root) {

@@ -26,15 +26,20 @@ pub(super) fn changes(
         );
         return Err(Refusal::new("DataNotFound", why));
     }
-    let is_own = |record: &RootRecord| record.tenant == request.tenant && !record.is_released();
+    let is_own = |record: &RootRecord| record.is_held_by(&request.tenant);
     let record = RootRecord::read(tree, root).filter(is_own);
     if record.is_none() || matches!(wanted.login, Some(Login::Certificate(_))) {
         claim::check_identity(tree, request, wanted)?;
     }
     if record.is_none() {
         claim::claim(tree, request, wanted, &mut changes)?;
-    } else if RootRecord::is_root_replaced(tree, root) {
-        claim::check_consent(request, wanted, Some(root))?;
+    } else if RootRecord::is_root_replaced(tree, root) && !wanted.may_adopt {
+        let why = format!(
+            "{root} was deleted, and a client has created it again; have the ensemble's owner restore it from the backup, \
+             or, if its data is this tenant's, add {{root: {root}, tenant: {}}} to spec.tenants.adopt",
+            request.tenant
+        );
+        return Err(Refusal::new("PathExists", why));
     } else if tree.znode(root).is_none()
         && FENCES.iter().any(|fence| has_limits(tree, root, *fence))
     {

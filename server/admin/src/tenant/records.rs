@@ -1,9 +1,11 @@
 //! Reads and updates a tenant's records in the registry: the owner of its root, and its passwords.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use zk_wire::tenant::{PasswordEntry, ROOTS_PATH, earlier_acl_path, login_path, root_record_path};
+use zk_wire::tenant::{
+    PasswordEntry, ROOTS_PATH, RecordedRoot, earlier_acl_path, login_path, root_record_path,
+};
 
 use super::changes::{Changes, private, read_only};
 use super::{Login, Provision, Refusal, RootClaim, TenantAction, TenantRequest, Tree, user_name};
@@ -14,7 +16,7 @@ pub const PREVIOUS_PASSWORDS_MAX: usize = 3;
 /// The data of a root's record, as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RootRecord {
-    /// `NAMESPACE/NAME` of the owner.
+    /// `NAMESPACE/NAME` of the owner. [`RecordedRoot`] relies on this being the first field.
     pub(super) tenant: String,
     /// The sites that have the tenant. If there is none, the record only lets the same tenant return to its data.
     pub(super) sites: BTreeSet<String>,
@@ -83,11 +85,21 @@ impl RootRecord {
         self.sites.is_empty()
     }
 
-    /// Whether somebody else has created the root. Invariant: a root that is the tenant's is not younger than the last
-    /// write of its record.
+    pub(super) fn is_held_by(&self, tenant: &str) -> bool {
+        self.tenant == tenant && !self.is_released()
+    }
+
+    /// Whether a client has created the root again. See [`RecordedRoot`].
     pub(super) fn is_root_replaced(tree: &impl Tree, root: &str) -> bool {
-        let both = tree.znode(root).zip(tree.znode(&root_record_path(root)));
-        both.is_some_and(|((.., root), (.., record))| root.czxid > record.mzxid)
+        tree.znode(&root_record_path(root))
+            .is_some_and(|(data, _, stat)| {
+                RecordedRoot {
+                    record: &data,
+                    record_mzxid: stat.mzxid,
+                    root_czxid: tree.znode(root).map(|(.., stat)| stat.czxid),
+                }
+                .is_replaced()
+            })
     }
 
     /// Writes the record if it differs, or if the root is being created or adopted. This makes the root the tenant's.
@@ -137,14 +149,16 @@ pub(super) fn check_words(request: &TenantRequest) -> Result<(), Refusal> {
     Err(Refusal::new("InvalidSpec", why))
 }
 
-/// Counts the valid passwords of the caller's site.
-pub(super) fn own_password_count(tree: &impl Tree, request: &TenantRequest, user: &str) -> u64 {
+/// Counts the valid passwords of `user` that are not the current one of any site.
+pub(super) fn previous_password_count(tree: &impl Tree, user: &str) -> u64 {
     let found = tree.znode(&login_path(user));
     let data = found.map(|(data, ..)| data).unwrap_or_default();
-    let entries = PasswordEntry::parse_all(&data);
-    entries
-        .filter(|entry| !request.is_foreign(entry.site))
-        .count() as u64
+    let (mut valid, mut current) = (BTreeSet::new(), BTreeMap::new());
+    for entry in PasswordEntry::parse_all(&data) {
+        valid.insert(entry.verifier);
+        current.entry(entry.site).or_insert(entry.verifier);
+    }
+    valid.difference(&current.into_values().collect()).count() as u64
 }
 
 /// Gives `user` the `wanted` passwords in the caller's site. Those of other sites stay.

@@ -14,7 +14,7 @@ pub(super) fn changes(
     deletes_data: bool,
 ) -> Result<Changes, Refusal> {
     let (root, mut changes) = (request.root.as_str(), Changes::default());
-    let is_own = |record: &RootRecord| record.tenant == request.tenant && !record.is_released();
+    let is_own = |record: &RootRecord| record.is_held_by(&request.tenant);
     let Some(mut record) = RootRecord::read(tree, root).filter(is_own) else {
         return Ok(changes);
     };

@@ -521,3 +521,42 @@ fn usage_names_an_administrator_of_the_tree_and_a_lock_of_an_unprotected_session
     assert_eq!(usage.tree_admin.unwrap(), "digest:app");
     assert_eq!(usage.unprotected_ephemeral.unwrap(), "/a/lock");
 }
+
+#[test]
+fn root_that_is_deleted_during_its_adoption_is_created_with_its_earlier_acl() {
+    let wanted = provision(Provision {
+        may_adopt: true,
+        keeps_earlier_acl: true,
+        ..password("one", true)
+    });
+    for is_released in [false, true] {
+        let mut tree = MemoryTree::default();
+        tree.create("/a", b"", open(), 0).unwrap();
+        send(&mut tree, "a/a", "/a", wanted.clone());
+        if is_released {
+            send(&mut tree, "a/a", "/a", TenantAction::Release);
+        }
+        tree.delete("/a").unwrap();
+        send(&mut tree, "a/a", "/a", wanted.clone());
+        let is_open = grants_everyone(tree.znode("/a").unwrap().1, perms::ALL);
+        assert_eq!(is_open, !is_released);
+    }
+}
+
+#[test]
+fn usage_counts_the_previous_passwords_of_all_sites() {
+    let mut tree = MemoryTree::default();
+    for (site, verifier, accepts_previous, expected) in [
+        ("west", "one", true, 0),
+        ("west", "two", true, 1),
+        ("east", "three", false, 1),
+        ("west", "two", false, 0),
+    ] {
+        let wanted = provision(password(verifier, accepts_previous));
+        let TenantReply::Provisioned(usage) = send(&mut tree, &format!("a/a@{site}"), "/a", wanted)
+        else {
+            panic!("refused");
+        };
+        assert_eq!(usage.previous_passwords, expected, "{site} {verifier}");
+    }
+}
