@@ -144,12 +144,13 @@ pub struct TenantLogin {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
 
-    /// Raise this number to get a new generated password. Lowering it changes no password.
+    /// Raise this number above its highest value so far to get a new generated password. Other changes have no effect.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub password_generation: i32,
 
-    /// Up to three previous passwords stay valid, until this changes from true to false.
+    /// While this is true, up to three previous passwords stay valid. While it is false, only the current password can log
+    /// in, so a new one locks out an application that has not restarted. Open connections keep their rights.
     #[serde(default = "yes")]
     pub accept_previous_passwords: bool,
 }

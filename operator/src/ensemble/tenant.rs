@@ -4,6 +4,7 @@
 //! The order of the calls makes a reconcile safe to interrupt or to delay:
 //!
 //! 1. The registry's version is read before the last read of the tenant, so a delayed request cannot undo a newer one.
+//!    The Secrets are read between the two, so a new password never meets an outdated `acceptPreviousPasswords`.
 //! 2. The finalizer exists before the tree changes, so no deletion of the `ZkTenant` goes unnoticed.
 //! 3. The servers accept a password before the application's Secret has it, and a revocation is stored before they apply it.
 //!
@@ -76,6 +77,7 @@ pub(super) async fn reconcile<M: Members>(
         tenant,
         is_admitted: false,
         site: None,
+        highest_generation: 0,
     };
     let next = match Box::pin(run.converge()).await {
         Ok(outcome) => run.conclude(outcome).await,
@@ -117,6 +119,7 @@ struct Plan {
     request: TenantRequest,
     passwords: Option<Secret>,
     published: Secret,
+    highest_generation: i32,
 }
 
 /// The state of one reconcile.
@@ -129,6 +132,8 @@ struct Run<'a, M> {
     is_admitted: bool,
     /// The site of the tenant's ensemble.
     site: Option<String>,
+    /// The highest `passwordGeneration` so far; 0 until the passwords are known.
+    highest_generation: i32,
 }
 
 /// A ready server of the ensemble.
@@ -170,16 +175,21 @@ impl<M: Members> Run<'_, M> {
             Ok(registry) => registry,
             Err(error) => return Ok(Outcome::of_error(&server.pod, &error)),
         };
+        let secrets = match is_deleted(&self.tenant) {
+            true => None,
+            false => Some(self.read_secrets(admitted.ensemble).await?),
+        };
         if !self.confirm_with_finalizer().await? {
             return Ok(Outcome::Repeat);
         }
-        if is_deleted(&self.tenant) {
+        let Some(secrets) = secrets else {
             self.context.leadership.confirm().await?;
             let action = admitted.ending(&self.tenant);
             let request = admitted.request(&self.tenant, registry.version, action);
             return Ok(self.send(&server, &request).await);
-        }
-        self.provision(&admitted, &server, &registry).await
+        };
+        self.provision(&admitted, &server, &registry, &secrets)
+            .await
     }
 
     /// Returns the leader if it is ready, because it has the newest tree, or else any ready voter.
@@ -238,13 +248,13 @@ impl<M: Members> Run<'_, M> {
     }
 
     async fn provision(
-        &self,
+        &mut self,
         admitted: &Admitted<'_>,
         server: &Server,
         registry: &Registry,
+        found: &Secrets,
     ) -> Result<Outcome, ReconcileError> {
-        let found = self.read_secrets(admitted.ensemble).await?;
-        let plan = match self.plan(admitted, registry, &found) {
+        let plan = match self.plan(admitted, registry, found) {
             Ok(plan) => plan,
             Err(refusal) => return Ok(Outcome::Refused(refusal)),
         };
@@ -252,7 +262,9 @@ impl<M: Members> Run<'_, M> {
             request,
             passwords,
             published,
+            highest_generation,
         } = &plan;
+        self.highest_generation = *highest_generation;
         if let (Some(wanted), Some(stored)) = (passwords, &found.passwords) {
             self.write_secret(Some(stored), wanted).await?;
         }
@@ -307,6 +319,8 @@ impl<M: Members> Run<'_, M> {
         )?;
         Ok(Plan {
             request: admitted.request(tenant, registry.version, action),
+            highest_generation: (passwords.as_ref())
+                .map_or(0, |passwords| passwords.highest_generation),
             passwords: passwords.map(|passwords| passwords.secret(tenant)),
             published: binding.secret,
         })
@@ -392,6 +406,13 @@ impl<M: Members> Run<'_, M> {
                 metrics.forget(&key);
                 return Ok(Some(requeue::INVALID));
             }
+            // Another finalizer can keep the object for long, so its status must not stay `Ready`.
+            Outcome::Released
+                if self.tenant.finalizers().len() > 1
+                    && self.tenant.status.as_ref().is_some_and(status::is_ready) =>
+            {
+                requeue::CONFLICT
+            }
             Outcome::Released => {
                 let others = self.tenant.finalizers().iter().map(String::as_str);
                 self.write_finalizers(others.filter(|name| *name != FINALIZER).collect())
@@ -410,6 +431,7 @@ impl<M: Members> Run<'_, M> {
             &self.tenant,
             &outcome,
             self.site.clone(),
+            self.highest_generation,
             (self.context.clock)(),
         );
         if self.is_admitted {

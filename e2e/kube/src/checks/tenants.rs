@@ -106,6 +106,12 @@ fn rotate(app: &Tenant<'_>) -> Result<()> {
         app.client_with(&old).is_err(),
         "the old password still works"
     );
+    let leaked = app.secret()?;
+    app.patch(&json!({"login": {"passwordGeneration": 2}}))?;
+    ensure!(
+        app.client_with(&leaked).is_err(),
+        "a replaced password works although acceptPreviousPasswords is false"
+    );
     Ok(app
         .client()?
         .set("/apps/a/data", b"new password")

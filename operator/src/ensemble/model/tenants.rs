@@ -1,17 +1,24 @@
-//! The tree in which the real planner of tenants runs, the applications' data, and the invariants of both. The tree is
-//! not replicated: every serving server has its latest state.
+//! The tree in which the real planner of tenants runs, the applications' data, and the invariants of both and of the
+//! tenants' conditions. The tree is not replicated: every serving server has its latest state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use quorate_admin::tenant::testing::MemoryTree;
 use quorate_admin::tenant::{TenantAction, TenantReply, TenantRequest, Tree};
+use serde_json::Value;
 use zk_wire::Acl;
+use zk_wire::client::{MultiOp, Request};
 use zk_wire::data::perms;
+use zk_wire::digest_md5::client_verifier;
+use zk_wire::tenant::{PasswordEntry, RecordedRoot, login_path, root_record_path};
 
 use super::NAMESPACE;
 use super::cluster::Cluster;
 use super::store::{items, text};
 use super::zab::Zab;
+use crate::members::digest_identity;
 
 pub(crate) const TENANTS: &str = "zktenants";
 
@@ -33,10 +40,56 @@ pub(crate) struct Tenants {
     namespaces: BTreeSet<String>,
     adopted: BTreeSet<Claim>,
     doomed: BTreeSet<Claim>,
+    /// The state before each holder's application has deleted its root.
+    backups: BTreeMap<Claim, MemoryTree>,
+    /// Number of requests whose reply ends a reconcile with a status.
+    pub(crate) final_replies: u64,
+}
+
+/// The owner of the znodes that no tenant's application has written.
+pub(crate) const STRANGER: &str = "another application";
+
+fn is_open(acl: &[Acl], wanted: i32) -> bool {
+    let is_world = |entry: &&Acl| entry.id.scheme.as_deref() == Some("world");
+    acl.is_empty() || (acl.iter().filter(is_world)).any(|entry| entry.perms & wanted != 0)
 }
 
 fn is_within(path: &str, root: &str) -> bool {
     format!("{path}/").starts_with(&format!("{root}/"))
+}
+
+/// The truth about a tenant's passwords.
+struct LoginState {
+    /// The password in the Secret is the current one of a site.
+    is_published_valid: bool,
+    /// The spec refuses previous passwords, and that site has one.
+    refuses_own_previous: bool,
+    /// The spec refuses previous passwords, and some site has one.
+    refuses_any_previous: bool,
+}
+
+/// Returns the write with which a restore from `backup` gives `root` back to its tenant, if it needs one.
+fn record_renewal(tree: &MemoryTree, backup: &MemoryTree, root: &str) -> Option<Request> {
+    let path = root_record_path(root);
+    let (now, then) = (tree.znode(&path)?, backup.znode(&path)?);
+    let recorded = |tree: &MemoryTree, record, record_mzxid| RecordedRoot {
+        record,
+        record_mzxid,
+        root_czxid: tree.znode(root).map(|(.., stat)| stat.czxid),
+    };
+    let is_regained = recorded(tree, &now.0[..], now.2.mzxid).is_regained_from(recorded(
+        backup,
+        &then.0[..],
+        then.2.mzxid,
+    ));
+    let (data, version) = (Some(now.0.clone()), now.2.version);
+    is_regained.then(|| {
+        Request::Multi(vec![MultiOp::SetData {
+            path,
+            data,
+            version,
+        }])
+    })
 }
 
 impl Tenants {
@@ -50,6 +103,137 @@ impl Tenants {
         {
             self.data
                 .insert(path.to_owned(), (tenant.to_owned(), is_ephemeral));
+        }
+    }
+
+    /// Replaces the ACL of an existing znode.
+    pub(crate) fn set_acl(&mut self, path: &str, acl: Vec<Acl>) {
+        let version = self.tree.znode(path).unwrap().2.aversion;
+        let (path, acl) = (path.to_owned(), Some(acl));
+        self.tree
+            .execute(&Request::SetAcl { path, acl, version })
+            .unwrap();
+    }
+
+    /// Whether the tenant holds its root uncontested, and no other application has created that znode.
+    fn owns(&self, claim: &Claim) -> bool {
+        let (tenant, root) = claim;
+        self.holders.contains(claim)
+            && self.data.get(root).is_none_or(|(owner, _)| owner == tenant)
+            && !self.is_contested(claim)
+    }
+
+    /// Whether another tenant may adopt the root of `claim`.
+    fn is_contested(&self, claim: &Claim) -> bool {
+        (self.adopted.iter()).any(|other| other.1 == claim.1 && other != claim)
+    }
+
+    /// Deletes the znodes at and below `root`, except `root` itself if `keeps_root`.
+    fn clear(&mut self, root: &str, keeps_root: bool) {
+        let paths: Vec<String> = self.tree.subtree(root).map(|(path, ..)| path).collect();
+        for path in paths.iter().filter(|path| !keeps_root || *path != root) {
+            self.tree.delete(path).unwrap();
+        }
+        self.data.retain(|path, _| !is_within(path, root));
+    }
+
+    /// Deletes a tenant's subtree as its application would by mistake, after a backup.
+    pub(crate) fn delete_root(&mut self, claim: &Claim) {
+        if self.owns(claim) && self.tree.znode(&claim.1).is_some() {
+            self.backups.insert(claim.clone(), self.tree.clone());
+            self.clear(&claim.1, false);
+        }
+    }
+
+    /// Restores the subtree that [`Self::delete_root`] has deleted, as `zk_core::Database::plan_restore` does.
+    pub(crate) fn restore_root(&mut self, claim: &Claim) {
+        let (Some(backup), (tenant, root)) = (self.backups.remove(claim), claim) else {
+            return;
+        };
+        if self.is_contested(claim) {
+            return;
+        }
+        let renewal = record_renewal(&self.tree, &backup, root);
+        self.clear(root, true);
+        let nodes: Vec<_> = backup.subtree(root).collect();
+        for (path, acl, _) in nodes
+            .iter()
+            .rev()
+            .filter(|(.., stat)| stat.ephemeral_owner == 0)
+        {
+            self.write(tenant, path, false);
+            self.set_acl(path, acl.to_vec());
+        }
+        if let Some(renewal) = renewal {
+            self.tree.execute(&renewal).unwrap();
+        }
+    }
+
+    /// Compares the conditions of `tenant` with the truth. Call it right after a reconcile has written them.
+    pub(crate) fn check_conditions(&self, cluster: &Cluster, name: &str) -> Result<(), String> {
+        let Some(tenant) = cluster.store.get(TENANTS, name) else {
+            return Ok(());
+        };
+        let key = format!("{}/{name}", text(tenant, "/metadata/namespace"));
+        let claim = (key, text(tenant, "/spec/root").to_owned());
+        let [ready, isolated] = [0, 1].map(|index| &tenant["status"]["conditions"][index]);
+        let secret = cluster.store.get("secrets", &format!("{name}-zookeeper"));
+        let login = self.login(&tenant["spec"]["login"], secret.unwrap_or(&Value::Null));
+        let has_root = self.tree.znode(&claim.1).is_some()
+            && (self.data.get(&claim.1)).is_none_or(|(owner, _)| *owner == claim.0);
+        let is_tree_open = is_open(self.tree.znode("/").unwrap().1, perms::ADMIN);
+        let has_open_node =
+            (self.tree.subtree(&claim.1)).any(|(_, acl, _)| is_open(acl, !perms::READ));
+        let is_ready = ready["status"] == "True";
+        let is_isolated = isolated["status"] == "True";
+        let falsehoods = [
+            (is_ready && !has_root, "is Ready without its root"),
+            (
+                is_ready && !login.is_published_valid,
+                "is Ready, but its Secret's password does not work",
+            ),
+            (
+                is_ready && login.refuses_own_previous,
+                "is Ready, but its site keeps a password that its spec refuses",
+            ),
+            (
+                ready["reason"] == "PathExists" && self.owns(&claim),
+                "is refused its own root",
+            ),
+            (is_isolated && !is_ready, "is Isolated, but not Ready"),
+            (
+                is_isolated && (is_tree_open || has_open_node),
+                "is Isolated, but open to everyone",
+            ),
+            (
+                is_isolated && login.refuses_any_previous,
+                "is Isolated, but a password works that its spec refuses",
+            ),
+        ];
+        let falsehood = falsehoods.into_iter().find(|(holds, _)| *holds);
+        falsehood.map_or(Ok(()), |(_, why)| Err(format!("the tenant {name} {why}")))
+    }
+
+    /// Compares the registered passwords with `spec.login` and the tenant's Secret.
+    fn login(&self, spec: &Value, secret: &Value) -> LoginState {
+        let [user, password] = ["/data/username", "/data/password"]
+            .map(|key| String::from_utf8(STANDARD.decode(text(secret, key)).unwrap()).unwrap());
+        let published = match spec["type"].as_str() {
+            Some("SASL") => client_verifier(&user, &password),
+            Some(_) | None => digest_identity(&user, &password, None),
+        };
+        let (data, ..) = self.tree.znode(&login_path(&user)).unwrap_or_default();
+        let mut sites: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for entry in PasswordEntry::parse_all(&data) {
+            sites.entry(entry.site).or_default().push(entry.verifier);
+        }
+        let own = sites.values().find(|valid| valid[0] == published);
+        let is_current = |verifier| sites.values().any(|valid| valid[0] == verifier);
+        let refuses = spec["acceptPreviousPasswords"] == false;
+        LoginState {
+            is_published_valid: spec.is_null() || own.is_some(),
+            refuses_own_previous: refuses && own.is_some_and(|valid| valid.len() > 1),
+            refuses_any_previous: refuses && !sites.values().flatten().copied().all(is_current),
         }
     }
 
@@ -99,6 +283,7 @@ impl Tenants {
         }
         if !matches!(request.action, TenantAction::Provision(_)) {
             self.holders.remove(claim);
+            self.backups.remove(claim);
             return Ok(());
         }
         let (namespace, _) = tenant.split_once('/').unwrap();
@@ -154,6 +339,7 @@ impl Zab {
         );
         let before = tenants.tree.clone();
         let reply = tenants.tree.serve(request, writes_max);
+        tenants.final_replies += u64::from(reply != TenantReply::Repeat);
         let mut result = Ok(());
         if tenants.tree != before {
             self.journal.record(format!("{request:?}: {reply:?}"));

@@ -239,8 +239,8 @@ impl Harness {
         }
     }
 
-    /// Begins a reconcile of a tenant in the first site, and runs it until `pause`.
-    pub(crate) fn advance_tenant(&mut self, namespace: &str, name: &str, pause: Pause) {
+    /// Begins a reconcile of a tenant in the first site, and runs it until `pause`. Returns whether it has succeeded.
+    pub(crate) fn advance_tenant(&mut self, namespace: &str, name: &str, pause: Pause) -> bool {
         let operator = self.runtime.block_on(self.sites[0].running_operator());
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
         let future = async move {
@@ -254,7 +254,7 @@ impl Harness {
                 future: future.boxed_local(),
             },
             pause,
-        );
+        )
     }
 
     /// Lets a random paused reconcile of a tenant finish. Returns false if there is none.
@@ -267,12 +267,13 @@ impl Harness {
         run.map(|run| self.run_tenant(run, Pause::Never)).is_some()
     }
 
-    fn run_tenant(&mut self, mut run: Reconcile, pause: Pause) {
+    fn run_tenant(&mut self, mut run: Reconcile, pause: Pause) -> bool {
         match self.runtime.block_on(run.tap.run(&mut run.future, pause)) {
             None => self.delayed.push(run),
-            Some(Ok(())) => {}
+            Some(Ok(())) => return true,
             Some(Err(error)) => self.record(format!("the reconcile of a tenant fails: {error}")),
         }
+        false
     }
 
     /// Chooses a pause. Most calls are reads before the plan, so the points after it get extra weight.

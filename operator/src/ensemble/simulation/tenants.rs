@@ -2,17 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures::FutureExt;
 use quorate_admin::tenant::Tree;
 use quorate_crd::fixtures::tenant;
 use serde_json::{Value, json};
+use zk_wire::tenant::{PasswordEntry, login_path};
 
 use super::two_operators::{Operator, operator_with, work};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::store::merge;
+use crate::ensemble::model::tap::{Pause, Tap};
 use crate::ensemble::model::tenants::TENANTS;
 use crate::ensemble::model::{NAME, NAMESPACE, World};
 use crate::ensemble::tenant::reconcile;
 use crate::failpoints::{Failpoints, Site};
+use crate::members::digest_identity;
 
 /// A running ensemble with the provisioned tenant `solr`, which has one znode.
 struct Solr {
@@ -67,6 +73,21 @@ impl Solr {
                 .delete_as_user(TENANTS, "solr", "Background")
         );
         self.edit(json!({"whenDeleted": when_deleted})).await
+    }
+
+    /// Writes the Secret `own` with this password.
+    fn provide(&self, password: &str) {
+        let data = json!({"password": STANDARD.encode(password)});
+        let mut cluster = self.world.cluster();
+        cluster.store.remove("secrets", "own");
+        assert!(cluster.create_admitted("secrets", "own", json!({"type": "Opaque", "data": data})));
+    }
+
+    fn accepts(&self, password: &str) -> bool {
+        let (user, zab) = ("zktenant.default.solr", self.world.zab());
+        let (data, ..) = zab.tenants.tree.znode(&login_path(user)).unwrap();
+        let verifier = digest_identity(user, password, None);
+        PasswordEntry::parse_all(&data).any(|entry| entry.verifier == verifier)
     }
 
     fn has_data(&self) -> bool {
@@ -153,4 +174,81 @@ async fn tenant_of_an_ensemble_without_a_quorum_is_unknown_and_its_deletion_name
         message.contains("kubectl patch zktenant solr -n default"),
         "{message}"
     );
+}
+
+#[tokio::test]
+async fn replaced_password_stays_valid_unless_the_spec_refuses_previous_ones() {
+    for (accepts, expected) in [
+        (Value::Null, true),
+        (json!(true), true),
+        (json!(false), false),
+    ] {
+        let solr = Solr::start(&Failpoints::default()).await;
+        solr.provide("leaked");
+        let login = json!({"passwordSecretName": "own", "acceptPreviousPasswords": accepts});
+        solr.edit(json!({"login": login})).await;
+        solr.provide("new");
+        solr.edit(json!({})).await;
+        assert_eq!(
+            [solr.accepts("leaked"), solr.accepts("new")],
+            [expected, true],
+            "{accepts}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn previous_password_that_an_earlier_release_has_kept_against_the_spec_is_revoked() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    for password in ["leaked", "new"] {
+        solr.provide(password);
+        solr.edit(json!({"login": {"passwordSecretName": "own"}}))
+            .await;
+    }
+    let earlier =
+        json!({"metadata": {"annotations": {"quorate.dev/accept-previous-passwords": "false"}}});
+    (solr.world.cluster().store).change("secrets", "solr-zookeeper-passwords", |secret| {
+        merge(secret, &earlier)
+    });
+    solr.edit(json!({"login": {"acceptPreviousPasswords": false}}))
+        .await;
+    assert_eq!([solr.accepts("leaked"), solr.accepts("new")], [false, true]);
+}
+
+#[tokio::test]
+async fn reconcile_that_began_before_a_rotation_does_not_revoke_the_running_password() {
+    for calls in 0..12 {
+        let solr = Solr::start(&Failpoints::default()).await;
+        solr.provide("running");
+        let login = json!({"passwordSecretName": "own", "acceptPreviousPasswords": false});
+        solr.edit(json!({"login": login})).await;
+        let tap = Tap::new(None);
+        let mut delayed = reconcile(&solr.operator, NAMESPACE, "solr").boxed_local();
+        let ended = tap.run(&mut delayed, Pause::After(calls)).await;
+        (solr.world.cluster().store).change(TENANTS, "solr", |object| {
+            object["spec"]["login"]["acceptPreviousPasswords"] = json!(true);
+        });
+        solr.provide("new");
+        if ended.is_none() {
+            tap.run(&mut delayed, Pause::Never).await.unwrap().unwrap();
+        }
+        solr.edit(json!({})).await;
+        assert!(solr.accepts("running") && solr.accepts("new"), "{calls}");
+    }
+}
+
+#[tokio::test]
+async fn tenant_below_its_highest_generation_is_told_which_one_gives_a_new_password() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    for (generation, is_told) in [(3, false), (1, true), (4, false)] {
+        let status = solr
+            .edit(json!({"login": {"passwordGeneration": generation}}))
+            .await;
+        let message = status["conditions"][0]["message"].to_string();
+        assert_eq!(
+            message.contains("passwordGeneration above 3"),
+            is_told,
+            "{message}"
+        );
+    }
 }

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use quorate_admin::tenant::{PREVIOUS_PASSWORDS_MAX, Refusal};
 use quorate_crd::{TenantLogin, ZkTenant};
 
-use super::secrets::{self, ACCEPTS_ANNOTATION, GENERATION_ANNOTATION, text};
+use super::secrets::{self, GENERATION_ANNOTATION, text};
 use crate::key::OperatorKey;
 
 const SECRET_TYPE: &str = "quorate.dev/tenant-passwords";
@@ -36,15 +36,14 @@ pub(super) struct PasswordInputs<'a> {
     pub(super) provided: Option<&'a Secret>,
 }
 
-/// A tenant's valid passwords, and the values of its spec that they reflect.
+/// A tenant's valid passwords.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Passwords {
     pub(super) current: String,
     /// The newest first.
     previous: Vec<String>,
-    generation: i32,
-    highest_generation: i32,
-    accepts_previous: bool,
+    /// Only a `passwordGeneration` above this one generates a password, so no earlier manifest replaces the current one.
+    pub(super) highest_generation: i32,
 }
 
 /// Whether `password` needs no quoting in a JAAS text or on a command line.
@@ -71,17 +70,14 @@ impl Passwords {
     }
 
     fn read(secret: &Secret) -> Option<Self> {
-        let annotation = |name| secret.annotations().get(name).map(String::as_str);
         let previous = text(secret, "previous").unwrap_or_default().lines();
         let previous = previous.filter(|line| is_usable(line) || *line == UNKNOWN);
-        let number = |name| annotation(name)?.parse().ok();
-        let generation = number(GENERATION_ANNOTATION)?;
+        let number = |name| secret.annotations().get(name)?.parse().ok();
         Some(Self {
             current: password_in(secret)?.to_owned(),
             previous: previous.map(str::to_owned).collect(),
-            generation,
-            highest_generation: number(HIGHEST_ANNOTATION).unwrap_or(generation),
-            accepts_previous: annotation(ACCEPTS_ANNOTATION) != Some("false"),
+            highest_generation: number(HIGHEST_ANNOTATION)
+                .or_else(|| number(GENERATION_ANNOTATION))?,
         })
     }
 
@@ -105,29 +101,24 @@ impl Passwords {
 }
 
 impl PasswordInputs<'_> {
-    /// Applies the changes of the spec, and of the provided Secret, to the stored passwords.
+    /// Applies the spec and the provided Secret to the stored passwords.
     pub(super) fn decide(&self) -> Result<Passwords, Refusal> {
         secrets::check_ours(self.tenant, self.stored, SECRET_TYPE)?;
         let (login, provided) = (self.login, self.provided_password()?);
         let mut passwords =
             (self.stored.and_then(Passwords::read)).unwrap_or_else(|| self.first(provided));
+        let generation = login.password_generation;
         if let Some(password) = provided {
             passwords.rotate_to(password.to_owned());
-        } else if login.password_generation > passwords.generation {
-            // A repeated attempt arrives at the same password, and a generation that returns does not.
+        } else if generation > passwords.highest_generation {
+            // A repeated attempt arrives at the same password.
             let seed = format!("{}/{}", self.uid(), passwords.current);
-            passwords.rotate_to(self.key.tenant_password(&seed, login.password_generation));
+            passwords.rotate_to(self.key.tenant_password(&seed, generation));
         }
-        // A rollback and its reversal apply an earlier manifest again. Its author has not seen today's passwords.
-        let generation = login.password_generation;
-        let is_repeated =
-            generation != passwords.generation && generation <= passwords.highest_generation;
-        if passwords.accepts_previous && !login.accept_previous_passwords && !is_repeated {
+        passwords.highest_generation = passwords.highest_generation.max(generation);
+        if !login.accept_previous_passwords {
             passwords.previous.clear();
         }
-        passwords.generation = generation;
-        passwords.highest_generation = passwords.highest_generation.max(generation);
-        passwords.accepts_previous = login.accept_previous_passwords;
         Ok(passwords)
     }
 
@@ -143,9 +134,7 @@ impl PasswordInputs<'_> {
             (self.published.and_then(Passwords::read)).unwrap_or_else(|| Passwords {
                 current: provided.map_or_else(generated, str::to_owned),
                 previous: Vec::new(),
-                generation,
                 highest_generation: generation,
-                accepts_previous: true,
             });
         let status = self.tenant.status.as_ref();
         if self.published.is_some() || status.is_some_and(|status| status.binding.is_some()) {

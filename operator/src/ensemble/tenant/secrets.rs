@@ -16,9 +16,6 @@ const TENANT_LABEL: &str = "quorate.dev/tenant";
 /// Annotation with the `passwordGeneration` of the password in a Secret.
 pub(super) const GENERATION_ANNOTATION: &str = "quorate.dev/password-generation";
 
-/// Annotation with the last value of `acceptPreviousPasswords`. Only a change to false revokes passwords.
-pub(super) const ACCEPTS_ANNOTATION: &str = "quorate.dev/accept-previous-passwords";
-
 pub(super) type Entries = BTreeMap<&'static str, String>;
 
 /// Builds a Secret of `tenant` without an owner.
@@ -31,20 +28,7 @@ pub(super) fn build(tenant: &ZkTenant, (name, kind): (String, &str), entries: En
         (TENANT_LABEL, tenant.name_any()),
     ];
     let login = tenant.spec.login.as_ref();
-    let annotations = [
-        (
-            GENERATION_ANNOTATION,
-            login
-                .map_or(0, |login| login.password_generation)
-                .to_string(),
-        ),
-        (
-            ACCEPTS_ANNOTATION,
-            login
-                .is_none_or(|login| login.accept_previous_passwords)
-                .to_string(),
-        ),
-    ];
+    let generation = login.map_or(0, |login| login.password_generation);
     let data = entries
         .into_iter()
         .map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
@@ -52,11 +36,7 @@ pub(super) fn build(tenant: &ZkTenant, (name, kind): (String, &str), entries: En
         metadata: ObjectMeta {
             name: Some(name),
             labels: Some(labels.map(|(key, value)| (key.to_owned(), value)).into()),
-            annotations: Some(
-                annotations
-                    .map(|(key, value)| (key.to_owned(), value))
-                    .into(),
-            ),
+            annotations: Some([(GENERATION_ANNOTATION.to_owned(), generation.to_string())].into()),
             ..ObjectMeta::default()
         },
         type_: Some(kind.to_owned()),

@@ -10,7 +10,6 @@ use serde_json::json;
 
 use super::admission::{Outcome, ensemble_of, limits};
 use super::binding::secret_name;
-use super::passwords;
 use crate::ensemble::build::FIELD_MANAGER;
 use crate::ensemble::condition::ConditionStatus::{self, False, True, Unknown};
 use crate::ensemble::status::last_transition;
@@ -28,6 +27,7 @@ pub(super) fn compose(
     tenant: &ZkTenant,
     outcome: &Outcome,
     site: Option<String>,
+    highest_generation: i32,
     now: Timestamp,
 ) -> ZkTenantStatus {
     let (previous, generation) = (tenant.status.as_ref(), tenant.metadata.generation);
@@ -62,16 +62,19 @@ pub(super) fn compose(
     ZkTenantStatus {
         provisioned_in: placement.or_else(|| previous?.provisioned_in.clone()),
         observed_generation: generation,
-        conditions: [(READY, readiness(tenant, outcome)), (ISOLATED, isolated)]
-            .map(condition)
-            .into(),
+        conditions: [
+            (READY, readiness(tenant, outcome, highest_generation)),
+            (ISOLATED, isolated),
+        ]
+        .map(condition)
+        .into(),
         // A binding controller would take the Secret from running pods if this field disappeared during an outage.
         binding: binding.or_else(|| previous?.binding.clone()),
         usage: measured.map(|measured| usage(tenant, measured)),
     }
 }
 
-fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome) -> Verdict<'a> {
+fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome, highest_generation: i32) -> Verdict<'a> {
     let (namespace, ensemble) = ensemble_of(tenant);
     let (status, reason, mut message) = match outcome {
         Outcome::Provisioned(usage) => {
@@ -79,9 +82,14 @@ fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome) -> Verdict<'a> {
             if usage.previous_passwords > 0 {
                 let count = usage.previous_passwords;
                 message += &format!(
-                    "; previous passwords are still valid ({count}), until login.acceptPreviousPasswords changes from \
-                     true to false, or the Secret {} has no key previous",
-                    passwords::secret_name(tenant)
+                    "; previous passwords are still valid ({count}), until login.acceptPreviousPasswords is false"
+                );
+            }
+            let generated =
+                (tenant.spec.login.as_ref()).filter(|login| login.password_secret_name.is_none());
+            if generated.is_some_and(|login| login.password_generation < highest_generation) {
+                message += &format!(
+                    "; a new password needs a login.passwordGeneration above {highest_generation}"
                 );
             }
             (True, "Provisioned", message + &denial(usage))
@@ -92,9 +100,8 @@ fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome) -> Verdict<'a> {
             "EnsembleUnavailable",
             format!("cannot use the ensemble {namespace}/{ensemble}: {why}"),
         ),
-        Outcome::Released | Outcome::Repeat | Outcome::Foreign => {
-            (Unknown, "Reconciling", String::new())
-        }
+        Outcome::Released => return (False, "Released", "the tenant is deleted".to_owned()),
+        Outcome::Repeat | Outcome::Foreign => (Unknown, "Reconciling", String::new()),
     };
     if tenant.metadata.deletion_timestamp.is_some() {
         message += &format!(
@@ -124,12 +131,13 @@ fn isolation(tenant: &ZkTenant, usage: &TenantUsage) -> Verdict<'static> {
         (None, None) => (Unknown, "ServersOutdated", "the servers are too old to check their ports and sessions; upgrade the ensemble's image".to_owned()),
         (None, Some(_)) => match opening_of_ensemble(usage) {
             Some((reason, message)) => (False, reason, message),
-            None => (True, "AclsSet", "no other client can change a znode, join as a server or take over a session".to_owned()),
+            None => (True, "AclsSet", "no other client can change a znode, join as a server or take over a session, but \
+                                       an open connection keeps its rights when its password is revoked".to_owned()),
         },
     }
 }
 
-/// Returns the reason and the message for the first ACL that admits others.
+/// Returns the reason and the message for the first ACL or password that admits others.
 fn opening_of_tenant(tenant: &ZkTenant, usage: &TenantUsage) -> Option<(&'static str, String)> {
     Some(if usage.skips_acls {
         (
@@ -141,6 +149,12 @@ fn opening_of_tenant(tenant: &ZkTenant, usage: &TenantUsage) -> Option<(&'static
             "NoLogin",
             "the root is open to everyone; set spec.login".to_owned(),
         )
+    } else if usage.previous_passwords > 0
+        && (tenant.spec.login.as_ref()).is_some_and(|login| !login.accept_previous_passwords)
+    {
+        let message = "another site keeps a previous password valid; set login.acceptPreviousPasswords to false there too, \
+                       or, if that site is gone, have the ensemble's owner add it to spec.site.removedSites";
+        ("PreviousPasswords", message.to_owned())
     } else if usage.has_earlier_acl {
         let message = "the root still has the ACL from before its login; restart the application with the Secret, and \
                        then set login.exclusive";
@@ -223,17 +237,19 @@ fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
+fn holds(status: &ZkTenantStatus, kind: &str) -> bool {
+    (status.conditions.iter()).any(|c| c.type_ == kind && c.status == "True")
+}
+
+pub(super) fn is_ready(status: &ZkTenantStatus) -> bool {
+    holds(status, READY)
+}
+
 pub(super) fn gauges(tenant: &ZkTenant, status: &ZkTenantStatus) -> TenantGauges {
-    let holds = |kind| {
-        status
-            .conditions
-            .iter()
-            .any(|c| c.type_ == kind && c.status == "True")
-    };
     let (usage, (nodes_max, bytes_max)) = (status.usage.as_ref(), limits(tenant));
     TenantGauges {
-        is_ready: holds(READY),
-        is_isolated: usage.map(|_| holds(ISOLATED)),
+        is_ready: is_ready(status),
+        is_isolated: usage.map(|_| holds(status, ISOLATED)),
         nodes: (usage.map(|usage| usage.nodes), nodes_max.map(signed)),
         bytes: (usage.map(|usage| usage.bytes), bytes_max.map(signed)),
     }

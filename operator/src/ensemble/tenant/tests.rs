@@ -247,8 +247,7 @@ fn tenant_of_an_earlier_release_keeps_its_published_password_and_those_that_only
         .unwrap()
         .accept_previous_passwords = false;
     let revoked = decide(&revoking, 2, Some(&published.secret)).unwrap();
-    // Losing the Secret with the passwords is no second revocation.
-    assert!(keeps_unknown(
+    assert!(!keeps_unknown(
         decide(&revoking, 2, Some(&revoked.secret)).unwrap()
     ));
     assert!(!keeps_unknown(revoked));
@@ -307,6 +306,7 @@ fn tenant_is_isolated_only_once_every_way_in_is_closed() {
             &tenant("solr"),
             &Outcome::Provisioned(usage.into()),
             None,
+            0,
             now,
         );
         let isolated = &status.conditions[1];

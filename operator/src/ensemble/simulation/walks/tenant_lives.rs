@@ -1,5 +1,6 @@
 //! Walks through the life of one root, whose `ZkTenant` is rotated, rolled back, pruned, cloned, restored and moved.
-//! After each step, the running application can log in and has its data, and no revoked password works.
+//! After each step, the running application can log in and has its data, and no revoked password works. After each
+//! reconcile, the conditions are true.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,13 +8,15 @@ use quorate_admin::tenant::Tree;
 use quorate_admin::tenant::testing::MemoryTree;
 use quorate_crd::fixtures::{site_spec, tenant};
 use serde_json::{Value, json};
+use zk_wire::data::perms;
 use zk_wire::tenant::{PasswordEntry, login_path};
+use zk_wire::{Acl, Id};
 
 use super::{Walk, mistakes};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::store::text;
 use crate::ensemble::model::tap::Pause;
-use crate::ensemble::model::tenants::TENANTS;
+use crate::ensemble::model::tenants::{STRANGER, TENANTS};
 use crate::ensemble::model::{NAME, NAMESPACE};
 use crate::ensemble::simulation::seeds::check_walks;
 use crate::members::digest_identity;
@@ -23,15 +26,18 @@ const ROOT: &str = "/solr";
 /// The ACLs of the data have this user name, so it never changes.
 const USER: &str = "zktenant.default.solr";
 
-const STEPS: [fn(&mut Life); 10] = [
+const STEPS: [fn(&mut Life); 13] = [
     Life::restart_application,
     Life::rotate,
     Life::provide_password,
+    Life::replace_provided_password,
     Life::revoke,
+    Life::accept_previous_passwords,
     Life::roll_back_or_forward,
     Life::prune_and_apply,
     Life::clone_to_another_name,
     Life::restore,
+    Life::delete_and_restore_root,
     Life::move_to_another_site,
     Life::fail_over,
 ];
@@ -78,9 +84,12 @@ impl Life {
 
     /// Reconciles the tenant, and returns its condition `Ready`.
     fn settle(&mut self) -> Value {
-        let world = &mut self.walk.world;
-        world.with(|cluster, zab| zab.tenants.note_consent(cluster));
-        (0..5).for_each(|_| world.advance_tenant(NAMESPACE, &self.name, Pause::Never));
+        (self.walk.world).with(|cluster, zab| zab.tenants.note_consent(cluster));
+        (0..5).for_each(|_| {
+            self.walk
+                .observe_tenant(NAMESPACE, &self.name, Pause::Never)
+        });
+        let world = &self.walk.world;
         world.with(|cluster, zab| (0..3).for_each(|_| cluster.collect_garbage(zab, 100)));
         let object = world.cluster().store.get(TENANTS, &self.name).cloned();
         self.published.push(self.secret("password"));
@@ -144,7 +153,11 @@ impl Life {
     fn rotate(&mut self) {
         self.restart_if_due();
         let (mut login, before) = (self.login(), self.secret("password"));
-        login["passwordGeneration"] = json!(login["passwordGeneration"].as_i64().unwrap() + 1);
+        let generations = self
+            .revisions
+            .iter()
+            .map(|login| login["passwordGeneration"].as_i64().unwrap());
+        login["passwordGeneration"] = json!(generations.max().unwrap() + 1);
         login.as_object_mut().unwrap().remove("passwordSecretName");
         self.apply(login);
         if self.secret("password") == before {
@@ -166,6 +179,20 @@ impl Life {
         }
     }
 
+    /// Changes the provided Secret, and nothing in the spec.
+    fn replace_provided_password(&mut self) {
+        let Some(name) = self.login()["passwordSecretName"]
+            .as_str()
+            .map(str::to_owned)
+        else {
+            return self.provide_password();
+        };
+        self.restart_if_due();
+        let data = json!({"data": {"password": STANDARD.encode(format!("new-{}", self.step))}});
+        mistakes::patch(&self.walk, "secrets", &name, &data);
+        self.settle();
+    }
+
     /// Records that only the published password may work from now on.
     fn expect_revocation(&mut self) {
         self.restart_application();
@@ -178,9 +205,11 @@ impl Life {
     }
 
     fn revoke(&mut self) {
-        self.edit("acceptPreviousPasswords", json!(true));
         self.edit("acceptPreviousPasswords", json!(false));
-        self.expect_revocation();
+    }
+
+    fn accept_previous_passwords(&mut self) {
+        self.edit("acceptPreviousPasswords", json!(true));
     }
 
     fn roll_back_or_forward(&mut self) {
@@ -197,8 +226,11 @@ impl Life {
             .cloned()
             .collect();
         if !earlier.is_empty() {
-            let login = self.walk.pick(earlier).unwrap();
+            let (login, before) = (self.walk.pick(earlier).unwrap(), self.secret("password"));
             self.apply(login);
+            if self.secret("password") != before {
+                self.fail("an earlier manifest has changed the password");
+            }
         }
     }
 
@@ -248,6 +280,21 @@ impl Life {
         self.settle();
     }
 
+    /// Before the restore, nobody, the operator or another application creates the root again.
+    fn delete_and_restore_root(&mut self) {
+        let claim = (format!("{NAMESPACE}/{}", self.name), ROOT.to_owned());
+        self.walk.world.zab().tenants.delete_root(&claim);
+        match self.walk.world.dice.below(3) {
+            0 => drop(self.settle()),
+            1 => self.walk.world.zab().tenants.write(STRANGER, ROOT, false),
+            _ => {}
+        }
+        self.walk
+            .world
+            .record("the owner restores the deleted root");
+        self.walk.world.zab().tenants.restore_root(&claim);
+    }
+
     fn enter_new_site(&mut self) {
         let mut site = site_spec(1);
         site.name = format!("site-{}", self.step);
@@ -272,6 +319,9 @@ impl Life {
         self.leave_objects_behind();
         self.enter_new_site();
         self.create();
+        if self.walk.world.dice.percent(50) {
+            self.revoke();
+        }
         if !self.works(&self.running) {
             self.fail("the application of the first site is locked out");
         }
@@ -282,6 +332,17 @@ impl Life {
 
     fn check(&mut self) {
         let ready = self.settle();
+        if self.login()["acceptPreviousPasswords"] == false {
+            self.expect_revocation();
+        }
+        let object = self
+            .walk
+            .world
+            .cluster()
+            .store
+            .get(TENANTS, &self.name)
+            .cloned();
+        let isolated = &object.unwrap()["status"]["conditions"][1];
         let tree = self.walk.world.zab().tenants.tree.clone();
         if ready["status"] != "True"
             || self.secret("username") != USER
@@ -294,6 +355,8 @@ impl Life {
             self.fail("a revoked password works");
         } else if tree.znode("/solr/data").is_none() {
             self.fail("the data is lost");
+        } else if isolated["status"] != "True" {
+            self.fail(&format!("the tenant is not isolated: {isolated}"));
         }
         self.backups.push(tree);
     }
@@ -312,10 +375,13 @@ fn live(seed: u64) -> Result<(), String> {
         step: 0,
     };
     life.walk.rounds(12);
+    life.edit_ensemble(&json!({"tenants": {"protectRoot": true, "protectSessions": true}}));
     life.enter_new_site();
     life.create();
     life.restart_application();
     (life.walk.world.zab().tenants).write("default/solr", "/solr/data", false);
+    let (perms, id) = (perms::ALL, Id::new("digest", &format!("{USER}:*")));
+    (life.walk.world.zab().tenants).set_acl("/solr/data", vec![Acl { perms, id }]);
     life.check();
     for step in 1..=20 {
         life.step = step;

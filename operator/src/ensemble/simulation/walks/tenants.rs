@@ -3,21 +3,18 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate_admin::tenant::{RegisteredRoot, RootClaim, Tree, registry};
+use quorate_admin::tenant::{RegisteredRoot, Tree, registry};
 use quorate_crd::fixtures::tenant;
 use serde_json::{Value, json};
-use zk_wire::digest_md5::client_verifier;
-use zk_wire::tenant::{PasswordEntry, login_path};
 
 use super::{Action, EVENTS, Theme, Walk, faults, mistakes};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::store::{Object, text};
 use crate::ensemble::model::tap::Pause;
-use crate::ensemble::model::tenants::TENANTS;
+use crate::ensemble::model::tenants::{STRANGER, TENANTS};
 use crate::ensemble::model::{NAME, NAMESPACE};
 use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
-use crate::members::digest_identity;
 
 /// The namespaces and names of the tenants. The fake API server tells objects apart by name only.
 const KEYS: [(&str, &str); 3] = [
@@ -44,6 +41,9 @@ const ACTIONS: &[Action] = &[
     remove_finalizer,
     write_legacy_data,
     replace_root,
+    delete_root,
+    restore_root,
+    restore_root,
     close_sessions,
 ];
 
@@ -91,6 +91,7 @@ fn change(walk: &mut Walk) {
         json!({"whenDeleted": walk.pick(["Retain", "Delete"])}),
         json!({"login": {"type": walk.pick(["Digest", "SASL"]), "passwordGeneration": generation}}),
         json!({"login": {"type": "Digest", "acceptPreviousPasswords": false}}),
+        json!({"login": {"type": "Digest", "acceptPreviousPasswords": walk.pick([json!(true), Value::Null])}}),
         json!({"login": null}),
         json!({"quota": {"nodes": 10, "bytes": "1Ki"}}),
     ];
@@ -110,19 +111,36 @@ fn use_root(walk: &mut Walk) {
 }
 
 fn write_legacy_data(walk: &mut Walk) {
-    walk.world
-        .zab()
-        .tenants
-        .write("another application", "/legacy", false);
+    walk.world.zab().tenants.write(STRANGER, "/legacy", false);
 }
 
 fn replace_root(walk: &mut Walk) {
     let holders = walk.world.zab().tenants.holders.clone();
     if let Some((_, root)) = walk.pick(holders) {
         let tenants = &mut walk.world.zab().tenants;
-        if tenants.tree.delete(&root).is_some() {
-            tenants.write("another application", &root, false);
+        if tenants.tree.znode(&root).is_none() || tenants.tree.delete(&root).is_some() {
+            tenants.write(STRANGER, &root, false);
         }
+    }
+}
+
+fn delete_root(walk: &mut Walk) {
+    let holders = walk.world.zab().tenants.holders.clone();
+    if let Some(claim) = walk.pick(holders) {
+        walk.world
+            .record(format!("the application deletes {claim:?}"));
+        walk.world.zab().tenants.delete_root(&claim);
+        if walk.world.dice.percent(30) {
+            restore_root(walk);
+        }
+    }
+}
+
+fn restore_root(walk: &mut Walk) {
+    walk.world.record("the owner restores the deleted roots");
+    let tenants = &mut walk.world.zab().tenants;
+    for claim in tenants.holders.clone() {
+        tenants.restore_root(&claim);
     }
 }
 
@@ -136,6 +154,7 @@ fn consent(walk: &mut Walk) {
     let rules = walk.pick([
         json!({"adopt": adopt}),
         json!({"namespaces": ["other"]}),
+        json!({"protectRoot": true, "protectSessions": true}),
         Value::Null,
     ]);
     walk.edit(&json!({"tenants": rules}));
@@ -182,14 +201,27 @@ fn remove_finalizer(walk: &mut Walk) {
 }
 
 impl Walk {
+    /// Runs a reconcile of a tenant until `pause`. If it ends with a server's reply, compares the conditions with the truth.
+    pub(super) fn observe_tenant(&mut self, namespace: &str, name: &str, pause: Pause) {
+        let before = self.world.zab().tenants.final_replies;
+        let has_ended = self.world.advance_tenant(namespace, name, pause);
+        self.world.with(|cluster, zab| {
+            if has_ended
+                && zab.tenants.final_replies > before
+                && let Err(falsehood) = zab.tenants.check_conditions(cluster, name)
+            {
+                zab.journal.fail(falsehood);
+            }
+        });
+    }
+
     /// Runs a reconcile of `tenant` until `pause`. If it lets the tenant go, the login must be gone, unless the ensemble is.
     fn reconcile_tenant(&mut self, tenant: &Object, pause: Pause) {
         self.world
             .with(|cluster, zab| zab.tenants.note_consent(cluster));
         let has_ensemble = (self.world.cluster().store.object("zkensembles", NAME))
             .is_some_and(|found| !found.is_terminating());
-        self.world
-            .advance_tenant(text(tenant, "/metadata/namespace"), tenant.name(), pause);
+        self.observe_tenant(text(tenant, "/metadata/namespace"), tenant.name(), pause);
         self.world.with(|cluster, zab| {
             let is_valid = tenant["spec"]["root"] != "/zookeeper/quota";
             if has_ensemble && is_valid && cluster.store.get(TENANTS, tenant.name()).is_none() {
@@ -232,7 +264,7 @@ impl Walk {
         }
     }
 
-    /// Checks that a tenant is ready with a password that the servers accept, or says what a person has to do.
+    /// Checks that a tenant is ready with its Secret, or says what a person has to do.
     fn check_tenant(&self, tenant: &Object) -> Result<(), String> {
         let (name, ready) = (tenant.name(), &tenant["status"]["conditions"][0]);
         let secret = self
@@ -244,14 +276,17 @@ impl Walk {
             .unwrap_or_default();
         let is_explained = match text(ready, "/reason") {
             _ if tenant.is_terminating() => false,
-            "Provisioned" => {
-                secret["type"] == "servicebinding.io/zookeeper" && self.accepts(tenant, &secret)
-            }
+            "Provisioned" => secret["type"] == "servicebinding.io/zookeeper",
             "RootOverlaps" | "PathExists" => tenant["spec"]["root"] != "/last",
             "InvalidSpec" => tenant["spec"]["root"] == "/zookeeper/quota",
             "EnsembleNotFound" => tenant["metadata"]["namespace"] == "other",
             "SecretNameTaken" => {
-                secret["type"] == "Opaque" || secret["metadata"]["labels"].is_null()
+                let cluster = self.world.cluster();
+                let passwords = cluster
+                    .store
+                    .get("secrets", &format!("{name}-zookeeper-passwords"));
+                let mut both = passwords.into_iter().chain([&secret]);
+                secret["type"] == "Opaque" || both.any(|one| one["metadata"]["labels"].is_null())
             }
             _ => false,
         };
@@ -261,35 +296,6 @@ impl Walk {
         is_explained
             .then_some(())
             .ok_or_else(|| format!("the tenant {name} does not converge: {ready}"))
-    }
-
-    fn accepts(&self, tenant: &Object, secret: &Value) -> bool {
-        let [user, password] = ["/data/username", "/data/password"]
-            .map(|key| String::from_utf8(STANDARD.decode(text(secret, key)).unwrap()).unwrap());
-        let expected = match tenant["spec"]["login"]["type"].as_str() {
-            Some("SASL") => Some(client_verifier(&user, &password)),
-            Some(_) => Some(digest_identity(&user, &password, None)),
-            None => None,
-        };
-        let claim = RootClaim {
-            tenant: key_of(tenant),
-            root: text(tenant, "/spec/root").to_owned(),
-        };
-        let registered = registry(&self.world.zab().tenants.tree, Some(&claim))
-            .user
-            .unwrap();
-        let login = self
-            .world
-            .zab()
-            .tenants
-            .tree
-            .znode(&login_path(&registered))
-            .map(|(data, ..)| data)
-            .unwrap_or_default();
-        PasswordEntry::parse_all(&login)
-            .next()
-            .map(|entry| entry.verifier.to_owned())
-            == expected
     }
 
     fn run_with_tenants(&mut self) -> Result<(), String> {
