@@ -5258,6 +5258,28 @@ spec:
                 - complete
                 - voters
                 type: object
+              laggingVoters:
+                description: >-
+                  The voters, of any site, that follow the leader but are more than a second
+                  behind the quorum.
+                items:
+                  description: A voter that does not keep up with the leader.
+                  properties:
+                    serverId:
+                      description: Server id of the voter.
+                      format: uint8
+                      maximum: 255.0
+                      minimum: 0.0
+                      type: integer
+                    since:
+                      description: Time since which the voter has lagged at every observation.
+                      format: date-time
+                      type: string
+                  required:
+                  - serverId
+                  - since
+                  type: object
+                type: array
               leader:
                 description: The current leader.
                 nullable: true

@@ -83,9 +83,9 @@ spec:
                 properties:
                   acceptPreviousPasswords:
                     default: true
-                    description: >-
-                      Up to three previous passwords stay valid, until this changes from true to
-                      false.
+                    description: |-
+                      While this is true, up to three previous passwords stay valid. While it is false, only the current password can log
+                      in, so a new one locks out an application that has not restarted. Open connections keep their rights.
                     type: boolean
                   exclusive:
                     description: |-
@@ -95,8 +95,8 @@ spec:
                   passwordGeneration:
                     default: 0
                     description: >-
-                      Raise this number to get a new generated password. Lowering it changes no
-                      password.
+                      Raise this number above its highest value so far to get a new generated
+                      password. Other changes have no effect.
                     format: int32
                     minimum: 0.0
                     type: integer

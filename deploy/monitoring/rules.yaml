@@ -911,7 +911,7 @@ groups:
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} would not
         survive the loss of a zone.
     expr: |
-      max by (namespace, ensemble, reason) (zke_condition{type="ZoneFaultTolerant", status="False"})
+      max by (namespace, ensemble, reason) (zke_condition{type="ZoneFaultTolerant", reason="ZoneHoldsQuorum"})
       unless on (namespace, ensemble) ensemble:zk_config_voters:last == 1
       unless on (namespace, ensemble) ensemble:zke_site_voters:quorum_elsewhere
     for: 15m
@@ -925,7 +925,7 @@ groups:
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} would not
         survive the loss of a node.
     expr: |
-      max by (namespace, ensemble, reason) (zke_condition{type="NodeFaultTolerant", status="False"})
+      max by (namespace, ensemble, reason) (zke_condition{type="NodeFaultTolerant", reason="NodeHoldsQuorum"})
       unless on (namespace, ensemble) ensemble:zk_config_voters:last == 1
       unless on (namespace, ensemble) ensemble:zke_site_voters:quorum_elsewhere
     for: 15m

@@ -43,6 +43,10 @@ pub fn next_steps(view: &View) -> Vec<String> {
             set_role_command(name, namespace, SiteRole::Standby)
         ));
     }
+    if has_reason(Reason::VoterLagging) {
+        let step = "a voter lags: repair its disk or its network, and stop no other voter until it has caught up";
+        steps.push(step.to_owned());
+    }
     steps.extend(capacity_advice(view));
     let away = view.members.iter().filter(|member| needs_attention(member));
     steps.extend(

@@ -357,7 +357,10 @@ fn data_problem(report: &Report) -> Option<String> {
 /// meaningful only within one epoch.
 fn lag(report: &Report, leader: &Report) -> Option<Lag> {
     if report.server_id == leader.server_id {
-        return None;
+        return (leader.disk_lag_txns > 0).then_some(Lag {
+            txns: Some(leader.disk_lag_txns),
+            ms: Some(leader.disk_lag_ms),
+        });
     }
     let learner = leader
         .learners
