@@ -193,6 +193,8 @@ pub enum Input {
         /// See [`crate::capacity::Capacity::is_log_full`].
         is_log_full: bool,
     },
+    /// A backup agent reads this server's log. From now on, this server asks for the leader's log in place of a snapshot.
+    PurgeHoldFound,
     /// Disk space is short. The reply is a [`DiskOp::SaveSnapshot`], as soon as this server serves.
     SnapshotWanted,
     /// Appends wait for disk space. The reply is a [`DiskOp::Checkpoint`], as soon as the state includes `through`.
@@ -388,8 +390,10 @@ pub enum DiskOp {
     ReadLog {
         /// The last zxid that the learner has.
         after: Zxid,
-        /// The size of the transactions beyond which the learner gets a snapshot instead.
+        /// The size of the transactions at which a segment ends, or beyond which the learner gets a snapshot instead.
         bytes_max: u64,
+        /// Whether to read only the next transactions, up to `bytes_max`. The core then checks that they continue `after`.
+        is_segment: bool,
         /// The connection of the learner that needs the transactions.
         link: LinkId,
     },

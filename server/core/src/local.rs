@@ -99,6 +99,8 @@ pub(crate) struct Local {
     error_overrides: BTreeMap<(SessionId, Xid), ErrorCode>,
     pub(crate) disk: DiskTracker,
     pub(crate) snapshots: SnapshotSchedule,
+    /// Whether a backup agent reads this server's log, so that a leader's snapshot would leave a gap in the backup.
+    pub(crate) has_purge_hold: bool,
     /// The in-flight write of the `initialize` marker file, which declares this server's empty data directory to be
     /// new.
     pub(crate) bootstrap_seq: Option<DiskSeq>,
@@ -158,6 +160,7 @@ impl Local {
             error_overrides: BTreeMap::new(),
             disk: DiskTracker::default(),
             snapshots: SnapshotSchedule::new(cfg.snap_count, cfg.snap_bytes, cfg.seed),
+            has_purge_hold: recovery.has_purge_hold,
             bootstrap_seq: None,
             awake: LivenessClock::new(cfg.heartbeat_timeout_ms, now.mono),
             started: now.mono,
@@ -300,11 +303,22 @@ impl Local {
     pub(crate) fn push_uncommitted(&mut self, entry: LogEntry, out: &mut Outputs) {
         self.log.push_tail(entry);
         if self.log.tail_exceeds_limit() {
-            // Close all connections first, so that no client sees the effects of uncommitted transactions.
-            self.clients.state_replaced(out);
-            for entry in self.log.take_tail() {
-                self.apply(&entry, ApplySource::Tail, out);
-            }
+            self.apply_tail_early(out);
+        }
+    }
+
+    /// Records that the tail ends with a segment of the leader's log, and so is committed, and applies it.
+    pub(crate) fn commit_segment(&mut self, out: &mut Outputs) {
+        self.custody.commit(self.log.last());
+        self.apply_tail_early(out);
+    }
+
+    /// Applies the tail before this server serves, to free its memory.
+    fn apply_tail_early(&mut self, out: &mut Outputs) {
+        // Close all connections first, so that no client sees the effects of uncommitted transactions.
+        self.clients.state_replaced(out);
+        for entry in self.log.take_tail() {
+            self.apply(&entry, ApplySource::Tail, out);
         }
     }
 
@@ -456,6 +470,15 @@ impl Local {
         } else {
             self.log.last()
         }
+    }
+
+    /// Whether this server asks for the leader's log in place of a snapshot.
+    pub(crate) fn wants_log(&self) -> bool {
+        self.has_purge_hold
+            && !self.cfg.like_apache
+            && self.has_whole_history()
+            && !self.integrity.wants_snapshot()
+            && self.integrity.restored().is_none()
     }
 
     pub(crate) fn report_phase(

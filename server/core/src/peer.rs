@@ -190,7 +190,7 @@ impl Peer {
             }
             Input::LogRead { seq, link, found } => {
                 if let Role::Leading(leading) = &mut self.role {
-                    leading.log_read(link, found, &self.local, out);
+                    leading.log_read(link, found, &mut self.local, out);
                 }
                 self.disk_done(seq, now, out)
             }
@@ -351,6 +351,10 @@ impl Peer {
             } => {
                 let capacity = &mut self.local.capacity;
                 (capacity.snapshot_bytes, capacity.is_log_full) = (snapshot_bytes, is_log_full);
+                Ok(())
+            }
+            Input::PurgeHoldFound => {
+                self.local.has_purge_hold = true;
                 Ok(())
             }
             Input::SnapshotWanted => {

@@ -159,7 +159,7 @@ impl ElectionStatus {
 /// The method and size of one learner's synchronization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Synchronization {
-    /// The method: "DIFF", "DIFF from the log", "TRUNC" or "SNAP".
+    /// The method: "DIFF", "DIFF from the log", "a segment of the log", "TRUNC" or "SNAP".
     pub method: &'static str,
     /// Number of transactions sent to the learner.
     pub txns: u64,

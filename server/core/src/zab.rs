@@ -22,6 +22,7 @@
 //! 3. **Broadcast.** The leader proposes transactions without waiting for earlier ones, and commits each once a quorum
 //!    has it on disk. Observers receive only committed transactions, from the leader or, if `observerMasterPort` is
 //!    set, from a follower. A learner that joins later does the same handshake, without waiting for a quorum.
+//!    If a backup needs its log, it repeats ACKEPOCH and DIFF until it has caught up (`leader/segments.rs`).
 //!
 //! ```text
 //! phase            paper      packet                      zk_wire::quorum::Packet

@@ -50,6 +50,8 @@ pub struct Executor<F: Fs> {
     room: room::RoomState,
     has_unflushed: bool,
     has_unsynced_timeline: bool,
+    /// Whether [`Input::PurgeHoldFound`] was sent.
+    has_reported_hold: bool,
     /// The last operation that was executed.
     last: DiskSeq,
     /// The last operation whose completion has yet to be reported.
@@ -65,6 +67,7 @@ impl<F: Fs> Executor<F> {
             room: room::RoomState::default(),
             has_unflushed: false,
             has_unsynced_timeline: false,
+            has_reported_hold: false,
             last: DiskSeq::default(),
             unreported: None,
         }
@@ -128,9 +131,12 @@ impl<F: Fs> Executor<F> {
             DiskOp::ReadLog {
                 after,
                 bytes_max,
+                is_segment,
                 link,
             } => {
-                return self.reply(host, |this| this.read_log(after, bytes_max, link));
+                return self.reply(host, |this| {
+                    this.read_log(after, bytes_max, is_segment, link)
+                });
             }
             DiskOp::InstallSnapshot {
                 state,
@@ -237,10 +243,14 @@ impl<F: Fs> Executor<F> {
         &mut self,
         after: Zxid,
         bytes_max: u64,
+        is_segment: bool,
         link: LinkId,
     ) -> Result<Input, StorageError> {
         let entry = |(txn, raw)| LogEntry { txn, raw };
-        let found = self.storage.log_after(after, bytes_max)?;
+        let found = match is_segment {
+            true => Some((after, self.storage.log_segment(after, bytes_max)?)),
+            false => self.storage.log_after(after, bytes_max)?,
+        };
         let found = found.map(|(common, rest)| (common, rest.into_iter().map(entry).collect()));
         Ok(Input::LogRead {
             seq: self.last,

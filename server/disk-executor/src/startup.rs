@@ -73,6 +73,7 @@ pub fn recover<F: Fs>(
         storage.clear(&timeline)?;
         recovery = recover_history(storage, policy, &mut policy.builder())?;
     }
+    recovery.has_purge_hold = storage.has_purge_hold()?;
     let Some(zxid) = restored::pending_zxid(&fs, &dir)? else {
         return Ok(recovery);
     };

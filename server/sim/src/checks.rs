@@ -64,8 +64,8 @@ pub struct Counts {
     pub upgraded: u64,
     /// Number of requests answered by a server in read-only mode.
     pub read_only: u64,
-    /// Number of learner synchronizations by type: DIFF, TRUNC, SNAP, and DIFF from the on-disk log.
-    pub syncs: [u64; 4],
+    /// Number of learner synchronizations by type: DIFF, TRUNC, SNAP, DIFF from the on-disk log, and segments of that log.
+    pub syncs: [u64; 5],
     /// Number of leadership transfers.
     pub transfers: u64,
     /// Number of client connections that were suspended during a leader change and then resumed.

@@ -287,10 +287,10 @@ fn to_f64(n: u64) -> f64 {
 }
 
 fn print_counts(counts: &Counts, virtual_us: u64) {
-    let [diff, trunc, snap, log] = counts.syncs;
+    let [diff, trunc, snap, log, segments] = counts.syncs;
     println!(
         "virtual time {:.1} s, {} events; faults {}, crashes {}, elections {}; synchronized by DIFF \
-         {diff}, DIFF from the log {log}, TRUNC {trunc}, SNAP {snap}",
+         {diff}, DIFF from the log {log}, TRUNC {trunc}, SNAP {snap}; segments of the log {segments}",
         to_f64(virtual_us) / 1e6,
         counts.steps,
         counts.faults,

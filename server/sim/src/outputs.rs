@@ -528,7 +528,13 @@ impl Process {
                 detail: format!("server {sid} says {text}"),
             }),
             PeerEvent::Synchronized { sync, .. } => {
-                let kinds = ["DIFF", "TRUNC", "SNAP", "DIFF from the log"];
+                let kinds = [
+                    "DIFF",
+                    "TRUNC",
+                    "SNAP",
+                    "DIFF from the log",
+                    "a segment of the log",
+                ];
                 let counts = cx.checks.counts.syncs.iter_mut();
                 for (kind, count) in kinds.into_iter().zip(counts) {
                     *count += u64::from(kind == sync.method);

@@ -105,6 +105,9 @@ const SCENARIOS_SALT: u64 = 0x7374_6f72_6965_1ad0;
 /// Seed salt for the random stream that decides on connection fault rates and client behavior.
 const LINK_FAULTS_SALT: u64 = 0x6c69_6e6b_7320_6c6f;
 
+/// Seed salt for the decision whether the servers have backup agents.
+const BACKUPS_SALT: u64 = 0x6261_636b_7570;
+
 /// Seed salt for the random stream of disk loss and corruption.
 const DISK_FAULTS_SALT: u64 = 0x6469_736b_7320_6c6f;
 
@@ -539,7 +542,8 @@ impl Parameters {
             .pick(&[150_000, 400_000, 1_000_000, 2_500_000])
             .unwrap_or(400_000);
         let mut disks = Self::disk_dice(!config.seed);
-        let storage = StorageOptions::draw(&mut disks, history_len, log_diffs);
+        let has_backups = log_diffs && Dice::new(config.seed ^ BACKUPS_SALT).percent(25);
+        let storage = StorageOptions::draw(&mut disks, history_len, log_diffs, has_backups);
         let mut links = Dice::new(config.seed ^ LINK_FAULTS_SALT);
         // The disk backlog limit must be high enough for a healthy disk to stay below it, also in the bursts that a slow
         // network delivers.

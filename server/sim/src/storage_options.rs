@@ -13,11 +13,16 @@ pub(crate) const LOG_DIR: &str = "/log";
 /// Preallocation step for log files. Small, so that writes often cross the end of the preallocated region.
 const PREALLOC_BYTES: u64 = 8 * 1024;
 
+/// The history in memory of a run with backups. Small, so that a lagging learner needs several segments.
+const BACKUP_HISTORY_BYTES: usize = 8 * 1024;
+
 /// The storage settings that all servers of a run share.
 #[derive(Debug, Clone)]
 pub(crate) struct StorageOptions {
     pub config: StorageConfig,
     pub policy: RecoveryPolicy,
+    /// Whether each server has the purge hold of a backup agent, and so asks for segments of the log.
+    pub has_backups: bool,
 }
 
 impl StorageOptions {
@@ -28,7 +33,12 @@ impl StorageOptions {
 
     /// Draws the settings. `history_len` is the number of transactions that are kept in memory for learners. Without
     /// `log_diffs`, a learner that is further behind gets a snapshot.
-    pub(crate) fn draw(dice: &mut Dice, history_len: usize, log_diffs: bool) -> Self {
+    pub(crate) fn draw(
+        dice: &mut Dice,
+        history_len: usize,
+        log_diffs: bool,
+        has_backups: bool,
+    ) -> Self {
         let (mut config, mut policy) = (StorageConfig::new(DATA_DIR), RecoveryPolicy::default());
         let has_operator = dice.percent(30);
         if has_operator {
@@ -54,6 +64,13 @@ impl StorageOptions {
         if dice.percent(50) {
             policy.history.concurrent_snapshots = 1;
         }
-        Self { config, policy }
+        if has_backups {
+            policy.history.bytes = BACKUP_HISTORY_BYTES;
+        }
+        Self {
+            config,
+            policy,
+            has_backups,
+        }
     }
 }

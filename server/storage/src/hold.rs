@@ -3,7 +3,9 @@
 //! A hold is an empty file `quorate.hold.<backup>.<hex zxid>` beside the snapshots, so it survives restarts.
 //! The purge after each snapshot keeps the newest snapshot at or before that zxid, and all later files. The server's
 //! availability comes first: a hold that exceeds its limits is ignored, and so is any hold when space is short. Once its
-//! snapshot is gone, a hold has no effect until the agent moves it.
+//! snapshot is gone, a hold has no effect on purges until the agent moves it.
+//!
+//! A server with a hold also asks its leader for the log in place of a snapshot, which would leave a gap in the backup.
 
 use std::ops::Range;
 use std::path::Path;
@@ -53,6 +55,12 @@ pub fn replace<F: Fs>(
         durable::remove(fs, &dir.join(name))?;
     }
     Ok(had_hold)
+}
+
+/// Whether the snapshot directory `dir` has a hold.
+pub(crate) fn exists<F: Fs>(fs: &F, dir: &Path) -> Result<bool, StorageError> {
+    let names = fs.list(dir).on("list", dir)?;
+    Ok(names.iter().any(|name| parse_name(name).is_some()))
 }
 
 fn parse_name(name: &str) -> Option<Zxid> {

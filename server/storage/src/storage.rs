@@ -3,8 +3,10 @@
 mod epoch_change;
 mod recover;
 mod rewrite;
+mod segments;
 mod volumes;
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -27,7 +29,7 @@ use crate::snapshot::pristine;
 use crate::snapshot::writer::TrailerSections;
 use crate::timeline;
 use crate::txnlog::format as log_format;
-use crate::txnlog::recover::LogChain;
+use crate::txnlog::recover::{LogChain, LogPosition};
 use crate::txnlog::writer::LogWriter;
 
 const INITIALIZE: &str = "initialize";
@@ -64,6 +66,8 @@ pub struct Storage<F: Fs> {
     damaged: bool,
     /// The end of the history that the last recovery read without finding a hole or corruption, if it did.
     readable_to: Option<Zxid>,
+    /// The last records of recent [`Storage::log_segment`] calls, oldest first. Each is validated before it is used.
+    segment_ends: VecDeque<LogPosition>,
     mark: MarkFile<F>,
     /// The deferred fsyncs, which run concurrently with the next one that is waited for.
     round: SyncRound,
@@ -139,6 +143,7 @@ impl<F: Fs> Storage<F> {
             recovered_to: None,
             staged_timeline: None,
             readable_to: None,
+            segment_ends: VecDeque::new(),
             fs,
             config,
             dirs,

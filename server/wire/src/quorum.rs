@@ -43,6 +43,8 @@ const CAPACITY: i32 = 1109;
 
 const COMMIT_IF_LOGGED: i32 = 1110;
 
+const SEGMENT_END: i32 = 1111;
+
 /// A packet between the leader and a learner. Types above 1100 are Quorate extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
@@ -122,6 +124,9 @@ pub enum Packet {
     Trunc(Zxid),
     /// SNAP (type 15): a snapshot follows on the connection.
     Snap(Zxid),
+    /// Replaces NEWLEADER after a DIFF or TRUNC that ends early, with this committed zxid. The learner logs the
+    /// transactions, and repeats its ACKEPOCH to get the next ones (type 1111, a Quorate extension).
+    SegmentEnd(Zxid),
     /// OBSERVERINFO (type 16): an observer's first packet to the leader.
     ObserverInfo(LearnerInfo),
     /// LEADERINFO (type 17): the new epoch that the leader proposes.
@@ -241,6 +246,7 @@ impl Packet {
             Self::Ack(zxid) => simple(3, *zxid),
             Self::Commit(zxid) => simple(4, *zxid),
             Self::CommitIfLogged(zxid) => simple(COMMIT_IF_LOGGED, *zxid),
+            Self::SegmentEnd(zxid) => simple(SEGMENT_END, *zxid),
             Self::Ping { zxid } => simple(5, *zxid),
             Self::PingReply { zxid, touched } => {
                 (5, zxid.to_wire(), Some(encode_touched(touched)), None)
@@ -447,6 +453,7 @@ impl Packet {
                 SessionPacket::decode(reader()?)?.map_or(Self::Unknown { kind }, Self::Sessions)
             }
             (COMMIT_IF_LOGGED, PacketSource::Leader) => Self::CommitIfLogged(zxid),
+            (SEGMENT_END, PacketSource::Leader) => Self::SegmentEnd(zxid),
             (DUPLICATE_ID, PacketSource::Leader) => Self::DuplicateId,
             (FOREIGN_HISTORY, PacketSource::Leader) => Self::ForeignHistory,
             (HISTORY, PacketSource::Leader) => {

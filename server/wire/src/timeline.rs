@@ -182,6 +182,15 @@ impl Timeline {
         }
     }
 
+    /// Whether the terms prove that this history, which ends at `last`, has the transaction `later` directly after `earlier`.
+    #[must_use]
+    pub fn is_next(&self, last: Zxid, earlier: Zxid, later: Zxid) -> bool {
+        let begins_epoch =
+            || later.counter() == 1 && self.last_txn(Zxid::new(later.epoch(), 0)) == earlier;
+        (earlier.next() == Some(later) || begins_epoch())
+            && self.includes(last, self, later) == Presence::Proven
+    }
+
     /// Returns a transaction that this history has between `earlier` and `later`, if the terms name one. A log in
     /// which these two zxids are adjacent then has a hole.
     #[must_use]

@@ -311,6 +311,7 @@ fn quorum_packets() -> Vec<Packet> {
         commits_early: false,
         accepts_no_room: false,
         supports_probes: false,
+        wants_log: false,
     };
     vec![
         Packet::FollowerInfo(learner.clone()),

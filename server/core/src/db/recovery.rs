@@ -117,6 +117,8 @@ pub struct Recovery {
     pub recent: VecDeque<RecentTxn>,
     /// Whether the log has transactions after the snapshot.
     pub has_replayed: bool,
+    /// Whether a backup agent has left a purge hold. See [`crate::Input::PurgeHoldFound`].
+    pub has_purge_hold: bool,
     /// Content of `acceptedEpoch`.
     pub accepted_epoch: Epoch,
     /// Content of `currentEpoch`.
@@ -267,6 +269,7 @@ impl RecoveryBuilder {
             database: self.database,
             recent: self.recent,
             has_replayed: self.has_replayed,
+            has_purge_hold: false,
             accepted_epoch,
             current_epoch,
         }

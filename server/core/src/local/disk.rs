@@ -10,6 +10,11 @@ use crate::time::Mono;
 /// Estimated memory overhead in bytes of a transaction that waits for the disk.
 const APPEND_OVERHEAD: u64 = 256;
 
+/// Estimates the cost in bytes of logging the transaction `raw`.
+pub(crate) fn append_cost(raw: &[u8]) -> u64 {
+    raw.len() as u64 + APPEND_OVERHEAD
+}
+
 /// An action to take once a disk operation, and hence every earlier one, is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnDurable {
@@ -54,6 +59,8 @@ pub(crate) struct DiskTracker {
     appends: VecDeque<(u64, Zxid, u64)>,
     /// Invariant: the sum of the memory of all `appends`.
     backlog_bytes: u64,
+    /// The sum of the [`append_cost`] of all appends so far.
+    appended_bytes: u64,
     /// The time since which the disk has had work without completing any. Invariant: `None` exactly while it is idle.
     busy_since: Option<Mono>,
 }
@@ -70,9 +77,10 @@ impl DiskTracker {
         self.issued += 1;
         self.busy_since.get_or_insert(now);
         if let DiskOp::Append { zxid, raw } = &op {
-            let bytes = raw.len() as u64 + APPEND_OVERHEAD;
+            let bytes = append_cost(raw);
             self.appends.push_back((self.issued, *zxid, bytes));
             self.backlog_bytes += bytes;
+            self.appended_bytes += bytes;
         }
         if let Some((role, after)) = after {
             self.waiting.push_back((self.issued, role, after));
@@ -104,6 +112,10 @@ impl DiskTracker {
     /// Memory in bytes of the logged transactions that are not yet durable.
     pub(crate) fn backlog_bytes(&self) -> u64 {
         self.backlog_bytes
+    }
+
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.appended_bytes
     }
 
     /// The zxid of the oldest logged transaction that is not yet durable.

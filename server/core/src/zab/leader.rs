@@ -11,6 +11,7 @@
 mod admission;
 mod backlog;
 mod broadcast;
+mod catch_up;
 mod comparison;
 mod confirmation;
 mod container_manager;
@@ -28,6 +29,7 @@ mod replaced_sessions;
 mod report;
 mod requests;
 mod room;
+mod segments;
 mod sessions;
 mod step_down;
 mod successor;

@@ -16,6 +16,7 @@ mod observer_master;
 mod redial;
 mod renewals;
 mod revalidations;
+mod segments;
 mod serving;
 mod stream_delay;
 mod suspicion;

@@ -46,6 +46,7 @@ mod restores;
 mod role_changes;
 mod scenarios;
 mod scripted;
+mod segments;
 mod session_moves;
 mod sessions;
 mod shared_reads;

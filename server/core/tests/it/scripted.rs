@@ -78,6 +78,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         commits_early: false,
         accepts_no_room: false,
         supports_probes: false,
+        wants_log: false,
         instance: None,
     }
 }

@@ -96,6 +96,10 @@ impl<F: Fs> Executor<F> {
         } else if is_survey_due {
             self.room.set_aside_bytes = self.storage.measure_files()?.set_aside;
         }
+        if is_survey_due && !self.has_reported_hold && self.storage.has_purge_hold()? {
+            self.has_reported_hold = true;
+            host.complete(Input::PurgeHoldFound);
+        }
         self.storage.expire_verification();
         Ok(())
     }

@@ -288,6 +288,7 @@ impl Core {
                     | Input::MemoryPressure(_)
                     | Input::DiskCapacity { .. }
                     | Input::SnapshotWanted
+                    | Input::PurgeHoldFound
                     | Input::CheckpointWanted { .. }
                     | Input::AcceptLoss
                     | Input::Site(_)

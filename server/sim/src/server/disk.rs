@@ -10,7 +10,7 @@ use zk_core::{Configs, Database, DiskOp, DiskSeq, Input};
 use zk_disk_executor::{Executor, Host, MARK_INTERVAL};
 use zk_storage::mem_fs::MemFs;
 use zk_storage::space::METADATA_BYTES;
-use zk_storage::{Fs, SnapshotJob, Storage, StorageError};
+use zk_storage::{Fs, SnapshotJob, Storage, StorageError, hold};
 use zk_wire::Zxid;
 
 use crate::context::Context;
@@ -252,6 +252,12 @@ impl Server {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
+        if cx.params.storage.has_backups {
+            // This agent is never behind, so its hold keeps no files.
+            let (dir, _) = process.disk.executor.storage().dirs();
+            let placed = hold::replace(&self.fs, dir, "sim", Some(Zxid::from_u64(u64::MAX)));
+            placed.map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
+        }
         let mut reports = VecDeque::new();
         let result = process.disk.executor.poll_space(&mut SimHost {
             fs: &self.fs,
@@ -292,6 +298,11 @@ impl Server {
             );
         } else if let Input::Truncated { recovery, .. } = &input {
             cx.on_recovered(sid, recovery)?;
+            // A segment of the log that has waited for the truncation is applied at once.
+            let kept = recovery.database.last_applied();
+            let applied = self.process.as_ref().map(|p| p.peer.status().zxid_applied);
+            let start = applied.map_or(kept, |applied| applied.min(kept));
+            cx.checks.total_order.starts_at(sid, start);
         } else if let Input::DiskCapacity { .. } | Input::CheckpointWanted { .. } = &input {
             self.had_full_log |= matches!(
                 input,

@@ -75,6 +75,25 @@ fn five_server_runs_violate_no_invariant() {
 }
 
 #[test]
+fn runs_with_backups_send_segments_of_the_log() {
+    // About one seed in twenty has a learner with a backup that falls far enough behind.
+    assert!((29..200).any(|seed| {
+        let report = run_seed(&RunConfig {
+            servers: None,
+            reconfigs: None,
+            drills: None,
+            keeper: None,
+            operation: None,
+            steps: 15_000,
+            ..config(seed, 3)
+        });
+        assert!(report.violation.is_none(), "seed {seed}: {report:?}");
+        let [.., segments] = report.counts.syncs;
+        segments > 0
+    }));
+}
+
+#[test]
 fn runs_with_reconfigs_violate_no_invariant() {
     for (seed, servers) in [(1, 3), (2, 3), (3, 5), (4, 3), (5, 5), (6, 3)] {
         check(&RunConfig {

@@ -246,3 +246,22 @@ fn no_log_diff_from_the_zxid_of_an_epoch_start_snapshot() {
     assert_eq!(asked(&mut storage, z(2, 1)), Some(vec![z(2, 2)]));
     assert_eq!(asked(&mut storage, z(2, 0)), None);
 }
+
+#[test]
+fn log_segments_are_bounded_and_continue_across_files() {
+    let fs = MemFs::default();
+    let mut storage = started(&fs);
+    log(&mut storage, &three());
+    storage.roll().unwrap();
+    log(&mut storage, &[z(2, 1), z(2, 2)]);
+    let mut segment = |after, bytes_max| -> Vec<Zxid> {
+        let records = storage.log_segment(after, bytes_max).unwrap();
+        records.iter().map(|(txn, _)| txn.header.zxid).collect()
+    };
+    assert_eq!(segment(Zxid::ZERO, 0), [z(1, 1)]);
+    assert_eq!(segment(z(1, 1), 0), [z(1, 2)]);
+    assert_eq!(segment(z(1, 2), 400), [z(1, 3), z(2, 1)]);
+    assert_eq!(segment(z(2, 1), u64::MAX), [z(2, 2)]);
+    assert_eq!(segment(z(2, 2), u64::MAX), []);
+    assert_eq!(segment(z(1, 1), 0), [z(1, 2)], "a learner starts again");
+}

@@ -36,6 +36,9 @@ pub struct LearnerInfo {
     pub accepts_no_room: bool,
     /// Whether the learner supports [`TransferPacket::Probe`], and answers probes. Sent as a capability bit.
     pub supports_probes: bool,
+    /// Whether the learner asks for the leader's log in place of a snapshot, and supports [`super::Packet::SegmentEnd`].
+    /// Sent as a capability bit.
+    pub wants_log: bool,
     /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
     /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
@@ -76,6 +79,7 @@ const COMMITS_EARLY: i32 = 16;
 /// Capability bit: the learner accepts [`super::SessionPacket::NoRoom`].
 const ACCEPTS_NO_ROOM: i32 = 32;
 const SUPPORTS_PROBES: i32 = 64;
+const WANTS_LOG: i32 = 128;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,7 +176,8 @@ impl LearnerInfo {
             | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK)
             | bit_if(self.commits_early, COMMITS_EARLY)
             | bit_if(self.accepts_no_room, ACCEPTS_NO_ROOM)
-            | bit_if(self.supports_probes, SUPPORTS_PROBES);
+            | bit_if(self.supports_probes, SUPPORTS_PROBES)
+            | bit_if(self.wants_log, WANTS_LOG);
         if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -221,6 +226,7 @@ impl LearnerInfo {
             commits_early: capabilities & COMMITS_EARLY != 0,
             accepts_no_room: capabilities & ACCEPTS_NO_ROOM != 0,
             supports_probes: capabilities & SUPPORTS_PROBES != 0,
+            wants_log: capabilities & WANTS_LOG != 0,
             instance,
         })
     }

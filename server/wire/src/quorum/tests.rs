@@ -27,6 +27,7 @@ const INFO: LearnerInfo = LearnerInfo {
     commits_early: true,
     accepts_no_room: true,
     supports_probes: true,
+    wants_log: true,
     instance: None,
 };
 
@@ -88,6 +89,7 @@ fn packets_survive_a_round_trip_byte_by_byte() {
         },
         Packet::Sync,
         Packet::CommitIfLogged(z),
+        Packet::SegmentEnd(z),
         Packet::Inform { zxid: z, txn },
         Packet::NewLeader {
             zxid: z,
@@ -116,6 +118,7 @@ fn quorate_capabilities_are_appended_after_apache_learner_info_fields() {
         commits_early: false,
         accepts_no_room: false,
         supports_probes: false,
+        wants_log: false,
         instance: None,
     };
     let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
@@ -148,6 +151,7 @@ fn learner_info_with_instance_id_round_trips_and_starts_with_encoding_of_earlier
         commits_early: false,
         accepts_no_room: false,
         supports_probes: false,
+        wants_log: false,
         instance: None,
     };
     for current_epoch in [None, Some(Epoch(2))] {

@@ -52,6 +52,8 @@ impl Leading {
                 link.may_have_lost_data = !observer;
                 self.witnesses.exclude(info.sid);
             }
+            link.wants_log =
+                info.wants_log && link.capabilities.timeline && !link.may_have_lost_data;
         }
         if self.park_duplicate(id, out) {
             return Ok(());

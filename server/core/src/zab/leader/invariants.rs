@@ -45,6 +45,7 @@ impl Leading {
                 }
                 LinkState::AwaitWitnesses { .. }
                 | LinkState::AwaitLog { .. }
+                | LinkState::AwaitBroadcast { .. }
                 | LinkState::AwaitSnapshotSlot { .. }
                 | LinkState::ExpectNewLeaderAck => (self.has_passed_discovery(), true),
                 LinkState::AwaitActivation => {

@@ -4,8 +4,10 @@ use zk_wire::quorum::Packet;
 use zk_wire::timeline::LineageClaim;
 use zk_wire::{Epoch, Sid, Zxid};
 
+use super::catch_up::CatchUp;
 use super::lag::Lag;
 use crate::capacity::Capacity;
+use crate::ensemble::Ensemble;
 use crate::heartbeat::{FailureDetector, NO_QUORUM};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -26,7 +28,7 @@ pub(crate) enum LinkState {
     /// The learner's data is from a later epoch than the leader's. The learner is told so once a
     /// quorum has confirmed the leadership.
     Rejected,
-    /// LEADERINFO was sent; waiting for ACKEPOCH.
+    /// LEADERINFO or a segment of the log was sent; waiting for ACKEPOCH.
     ExpectAckEpoch,
     /// The learner has sent ACKEPOCH; waiting for a quorum to do so.
     AwaitEpochAcks {
@@ -42,6 +44,11 @@ pub(crate) enum LinkState {
     },
     /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
+        /// The last zxid in the learner's log.
+        last_zxid: Zxid,
+    },
+    /// The learner needs segments of the log, which the leader reads only once it is established.
+    AwaitBroadcast {
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
@@ -72,6 +79,9 @@ pub(crate) struct Link {
     pub(crate) has_outdated_timeline: bool,
     /// Whether the learner is a follower that may have lost data.
     pub(crate) may_have_lost_data: bool,
+    /// Whether the learner gets segments of the log in place of a snapshot. Cleared if that is not possible.
+    pub(crate) wants_log: bool,
+    pub(crate) catch_up: CatchUp,
     /// Whether the learner identified itself before the leader chose its epoch.
     pub(crate) precedes_epoch: bool,
     /// The epoch since which the learner's table of session reconnects has no gaps, as reported during discovery.
@@ -118,6 +128,8 @@ impl Link {
             lineage: None,
             has_outdated_timeline: false,
             may_have_lost_data: false,
+            wants_log: false,
+            catch_up: CatchUp::default(),
             precedes_epoch: false,
             moves_since: None,
             is_leaving: false,
@@ -179,6 +191,11 @@ impl Link {
 
     pub(crate) fn has_acked_epoch(&self) -> bool {
         matches!(self.state, LinkState::AwaitEpochAcks { .. })
+    }
+
+    /// Whether the learner gets segments of the log even if it has to wait for them, because no quorum needs it.
+    pub(crate) fn waits_for_log(&self, ensemble: &Ensemble) -> bool {
+        self.wants_log && !self.sid.is_some_and(|sid| ensemble.is_voter(sid))
     }
 
     pub(crate) fn is_serving(&self) -> bool {

@@ -44,9 +44,13 @@ impl Leading {
             "a learner is synchronized before a quorum has accepted the epoch"
         );
         let plan = self.plan(id, last_zxid, local);
+        if plan == SyncPlan::Snap && self.request_segment(id, last_zxid, local, out) {
+            return;
+        }
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
+        link.wants_log = false;
         // Try the log on disk instead of a snapshot, except for zxid 0, which is also how a learner requests a
         // snapshot.
         if plan == SyncPlan::Snap
@@ -59,6 +63,7 @@ impl Leading {
                 after: last_zxid,
                 // The transactions will be in memory as read, decoded, and encoded as packets.
                 bytes_max: local.pressure.queue_bytes / 6,
+                is_segment: false,
                 link: id,
             };
             local.submit_to_disk(op, None, out);
@@ -67,24 +72,28 @@ impl Leading {
         self.send_sync(id, last_zxid, plan, &[], local, out);
     }
 
-    /// Continues the synchronizations that wait for a snapshot slot, or for the log on a stalled disk.
-    pub(super) fn resume_syncs(&mut self, local: &Local, out: &mut Outputs) {
+    /// Continues the synchronizations that wait for the broadcast phase, for a snapshot slot, or for the log on a stalled
+    /// disk.
+    pub(super) fn resume_syncs(&mut self, local: &mut Local, out: &mut Outputs) {
         let waiting = self.links.iter().filter_map(|(id, link)| {
-            match (link.state, local.is_disk_stalled()) {
-                (LinkState::AwaitSnapshotSlot { last_zxid }, _)
-                | (LinkState::AwaitLog { last_zxid }, true) => Some((*id, last_zxid)),
+            let gives_up = local.is_disk_stalled() && !link.waits_for_log(&local.ensemble);
+            match (link.state, gives_up) {
+                (
+                    LinkState::AwaitBroadcast { last_zxid }
+                    | LinkState::AwaitSnapshotSlot { last_zxid },
+                    _,
+                )
+                | (LinkState::AwaitLog { last_zxid }, true) => Some((*id, last_zxid, link.state)),
                 _ => None,
             }
         });
-        for (id, last_zxid) in waiting.collect::<Vec<_>>() {
-            self.send_sync(
-                id,
-                last_zxid,
-                self.plan(id, last_zxid, local),
-                &[],
-                local,
-                out,
-            );
+        for (id, last_zxid, state) in waiting.collect::<Vec<_>>() {
+            if state == (LinkState::AwaitBroadcast { last_zxid }) {
+                self.start_sync(id, last_zxid, local, out);
+            } else {
+                let plan = self.plan(id, last_zxid, local);
+                self.send_sync(id, last_zxid, plan, &[], local, out);
+            }
         }
     }
 
@@ -129,7 +138,7 @@ impl Leading {
         &mut self,
         id: LinkId,
         found: Option<(Zxid, Vec<LogEntry>)>,
-        local: &Local,
+        local: &mut Local,
         out: &mut Outputs,
     ) {
         let Some(link) = self.links.get(&id) else {
@@ -139,6 +148,10 @@ impl Leading {
             return;
         };
         let (common, mut from_disk) = found.unwrap_or_default();
+        if link.wants_log {
+            self.segment_read(id, last_zxid, (common, from_disk), local, out);
+            return;
+        }
         // From the log on disk, keep only the transactions that precede the in-memory history, because the end of the
         // log may be uncommitted.
         let first = local.log.recent().first();
@@ -176,7 +189,7 @@ impl Leading {
 
     /// Queues all packets that synchronize a learner, through NEWLEADER, and starts sending it broadcast traffic. No
     /// proposal or commit can be missed in between, because inputs are handled one at a time.
-    fn send_sync(
+    pub(super) fn send_sync(
         &mut self,
         id: LinkId,
         last_zxid: Zxid,

@@ -39,6 +39,7 @@ impl Learner {
             supports_keeper: local.cfg.keeper.is_some(),
             supports_lease_link: !local.cfg.like_apache,
             supports_probes: !local.cfg.like_apache,
+            wants_log: local.wants_log(),
             commits_early: self.wants_early_commits(local),
             // An observer master also forwards the writes of Apache observers, which wait for a transaction.
             accepts_no_room: !local.cfg.like_apache && !local.cfg.observer_masters,
@@ -271,6 +272,7 @@ impl Learner {
                 }
                 self.new_leader(config.as_ref(), local, now, out)
             }
+            Packet::SegmentEnd(end) => self.segment_end(end, local, out),
             Packet::UpToDate => self.up_to_date(local, now, out),
             Packet::Heartbeat(beat) => {
                 self.detector.record_heartbeat(beat);
