@@ -1,6 +1,9 @@
 //! The status that the backup agent reports on its own HTTP port.
 
-use jiff::Timestamp;
+use std::fmt;
+use std::ops::Range;
+
+use jiff::{RoundMode, Timestamp, TimestampRound, Unit};
 use serde::{Deserialize, Serialize};
 use zk_wire::Zxid;
 
@@ -37,4 +40,55 @@ pub struct BackupPage {
     pub proven_at: Option<Timestamp>,
     /// The agent's current error; `None` if backups are working.
     pub error: Option<String>,
+    /// Number of gaps in the backup. `None` until the agent has read the backup, and from earlier releases.
+    pub gaps: Option<u64>,
+    /// The newest gap.
+    pub last_gap: Option<BackupGap>,
+}
+
+/// A period whose transactions were never uploaded. No time within it can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupGap {
+    /// Start of the period.
+    pub from: Timestamp,
+    /// End of the period.
+    pub until: Timestamp,
+    /// Time at which the agent found the gap, and continued the backup with a new snapshot.
+    pub found_at: Timestamp,
+}
+
+impl BackupGap {
+    /// Widens `period` to whole seconds.
+    #[must_use]
+    pub fn new(period: Range<Timestamp>, found_at: Timestamp) -> Self {
+        let round = |time: Timestamp, mode| {
+            let seconds = TimestampRound::new().smallest(Unit::Second).mode(mode);
+            time.round(seconds).unwrap_or(time)
+        };
+        Self {
+            from: round(period.start, RoundMode::Floor),
+            until: round(period.end, RoundMode::Ceil),
+            found_at: round(found_at, RoundMode::Floor),
+        }
+    }
+}
+
+impl fmt::Display for BackupGap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { from, until, .. } = self;
+        write!(f, "the period from {from} to {until} cannot be restored")
+    }
+}
+
+impl BackupPage {
+    /// Describes the gaps as the object of "the backup has"; `None` if none is known.
+    #[must_use]
+    pub fn describe_gaps(&self) -> Option<String> {
+        let last = self.last_gap?;
+        Some(match self.gaps {
+            Some(count @ 2..) => format!("{count} gaps; in the newest, {last}"),
+            _ => format!("a gap: {last}"),
+        })
+    }
 }

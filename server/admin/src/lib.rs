@@ -19,7 +19,7 @@ pub mod tenant;
 pub mod token;
 mod values;
 
-pub use backup::{BACKUP_PATH, BACKUP_PORT, BackupPage};
+pub use backup::{BACKUP_PATH, BACKUP_PORT, BackupGap, BackupPage};
 pub use values::{History, Role};
 pub use zk_wire::Zxid;
 

@@ -2,6 +2,7 @@
 //! to reach a given state. Does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -57,6 +58,17 @@ impl Chain<'_> {
         let last = self.logs.last().map(|log| log.piece.last_zxid);
         last.unwrap_or(self.snapshot.piece.first_zxid)
     }
+}
+
+/// A range of transactions that were never uploaded.
+#[derive(Debug, Clone)]
+pub struct Gap<'a> {
+    /// The last zxid before the gap.
+    pub after: Zxid,
+    /// The snapshot with which the backup continues.
+    pub snapshot: &'a Snapshot,
+    /// The last time before the gap, and the first one after it, that can be restored.
+    pub period: Range<Timestamp>,
 }
 
 /// The last state of a backup, with the timestamp and digest by which it can be recognized in a server's files.
@@ -306,11 +318,26 @@ impl Catalog {
         self.writer.as_ref()?.keep_ms.map(Duration::from_millis)
     }
 
-    /// Returns each gap as the last zxid before it and the snapshot after it, oldest first.
-    pub fn gaps(&self) -> impl Iterator<Item = (Zxid, &Snapshot)> {
-        let ends = self.chains().map(|chain| chain.end());
-        ends.zip(self.snapshots.iter().skip(1))
-            .filter(|(end, next)| next.start == Continuity::Gap && *end < next.piece.first_zxid)
+    /// Returns the gaps, oldest first. A gap is gone once the data before it has expired.
+    pub fn gaps(&self) -> impl Iterator<Item = Gap<'_>> {
+        let pairs = self.chains().zip(self.chains().skip(1));
+        pairs.filter_map(|(before, next)| {
+            let (after, snapshot) = (before.end(), next.snapshot);
+            if snapshot.start != Continuity::Gap || snapshot.piece.first_zxid <= after {
+                return None;
+            }
+            let checkpoint = self.checkpoints.iter().rfind(|c| c.zxid == after);
+            let from = (checkpoint.map(|c| c.time)).max(before.logs.last().map(|log| log.time));
+            let from = from.unwrap_or(before.snapshot.uploaded);
+            // The agent may have uploaded the snapshot long after the server received it.
+            let logged = next.logs.first().map(|log| log.earliest);
+            let until = logged.map_or(snapshot.uploaded, |time| time.min(snapshot.uploaded));
+            Some(Gap {
+                after,
+                snapshot,
+                period: from.min(until)..until,
+            })
+        })
     }
 
     /// Returns the time of the last logged transaction or of the last snapshot upload, whichever is later.

@@ -91,7 +91,7 @@ mod upload;
 mod verify;
 
 pub use archive::{Archive, BackupOptions, BackupSource};
-pub use catalog::{Catalog, Chain};
+pub use catalog::{Catalog, Chain, Gap};
 pub use download::{Progress, Reader};
 pub use error::{BackupError, ContinuationRefusal, DeletionDoubt};
 pub use format::{AgentLocation, Continuity, DataObject, History, Log, ReadBack, Snapshot};

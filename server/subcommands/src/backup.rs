@@ -151,16 +151,28 @@ fn print(line: &str) {
     terminal::write_line(&mut std::io::stdout().lock(), line, Shape::Lines);
 }
 
-/// Prints one line for each snapshot with its logs, then the recovery point.
+/// Prints one line for each snapshot with its logs, then the gaps and the recovery point.
 async fn list(url: &str) -> Result<(), BackupCommandError> {
     let catalog = read_catalog(&open(url)?).await?;
     for chain in catalog.chains() {
         print(&describe_chain(chain));
     }
+    for line in describe_gaps(&catalog) {
+        print(&line);
+    }
     if let Some((until, _)) = catalog.recovery_point() {
         print(&format!("complete until {until}"));
     }
     Ok(())
+}
+
+/// Returns one line for each gap.
+fn describe_gaps(catalog: &Catalog) -> impl Iterator<Item = String> {
+    catalog.gaps().map(|gap| {
+        let (after, next) = (gap.after, gap.snapshot.piece.first_zxid);
+        let period = status_api::reported_gap(gap);
+        format!("gap between {after} and {next}: {period}")
+    })
 }
 
 fn describe_chain(chain: Chain<'_>) -> String {
@@ -205,9 +217,8 @@ async fn verify(arguments: VerifyArguments) -> Result<(), BackupCommandError> {
         }
     })
     .await?;
-    for (after, snapshot) in catalog.gaps() {
-        let (until, time) = (snapshot.piece.first_zxid, snapshot.uploaded);
-        eprintln!("gap before {time}: the states between {after} and {until} cannot be restored");
+    for line in describe_gaps(&catalog) {
+        eprintln!("{line}");
     }
     match faults {
         0 => Ok(()),

@@ -154,9 +154,20 @@ async fn backup_continues_after_gap_in_transaction_log_and_restore_inside_gap_fa
     let gaps = agent
         .catalog()
         .gaps()
-        .map(|(after, next)| (after, next.piece.first_zxid));
+        .map(|gap| (gap.after, gap.snapshot.piece.first_zxid));
     assert_eq!(gaps.collect::<Vec<_>>(), [(z(1, 21), z(1, 29))]);
     let store = bucket.store();
+    let period = agent.catalog().gaps().next().unwrap().period;
+    let instant = jiff::SignedDuration::from_nanos(1);
+    for (time, is_restorable) in [
+        (period.start, true),
+        (period.start + instant, false),
+        (period.end - instant, false),
+        (period.end, true),
+    ] {
+        let outcome = restored(&store, RestoreTarget::Time(time)).await;
+        assert_eq!(outcome.is_ok(), is_restorable, "{time}: {outcome:?}");
+    }
     for counter in [9, 21, 29, 35] {
         let zxid = z(1, counter);
         assert_eq!(

@@ -13,14 +13,14 @@ use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// A backup agent process that is killed on drop.
-struct Agent(Child);
+pub(crate) struct Agent(Child);
 
 impl Agent {
-    fn start(mut command: Command) -> Self {
+    pub(crate) fn start(mut command: Command) -> Self {
         Self(command.spawn().unwrap())
     }
 
-    fn stop(mut self) {
+    pub(crate) fn stop(mut self) {
         kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
         let status = wait_for("the end of the agent", || self.0.try_wait().unwrap());
         assert!(status.success());
@@ -36,7 +36,7 @@ impl Drop for Agent {
     }
 }
 
-fn body(answer: &str) -> Value {
+pub(crate) fn body(answer: &str) -> Value {
     let (_, body) = answer.split_once("\r\n\r\n").unwrap();
     serde_json::from_str(body).unwrap_or_else(|_| panic!("{answer}"))
 }
@@ -61,13 +61,13 @@ fn status_at(server: &Server, txns: u32) -> Value {
     })
 }
 
-fn done(output: Output) -> String {
+pub(crate) fn done(output: Output) -> String {
     let [said, failed] = [output.stdout, output.stderr].map(|raw| String::from_utf8(raw).unwrap());
     assert!(output.status.success(), "{said}{failed}");
     said
 }
 
-fn restore(url: &str, to: &Path, arguments: &[&str]) -> String {
+pub(crate) fn restore(url: &str, to: &Path, arguments: &[&str]) -> String {
     let mut command = quorate();
     command
         .args(["restore", url, "--to"])

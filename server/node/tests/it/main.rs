@@ -10,6 +10,7 @@ mod access;
 mod apache_metrics;
 mod audit;
 mod backup;
+mod backup_gaps;
 mod check;
 mod cli;
 mod compose;

@@ -24,7 +24,7 @@ use zk_wire::Zxid;
 
 use super::server::ServerEndpoint;
 use super::status_api::{self, AgentState, UploadQueues, UploadRequest};
-use super::{BackupCommandError, arguments, keys, open, print, until_interrupted};
+use super::{BackupCommandError, arguments, describe_gaps, keys, open, print, until_interrupted};
 
 /// The listen backlog of the agent's HTTP port.
 const BACKLOG: u32 = 128;
@@ -367,6 +367,9 @@ impl Agent {
             archive.record_read_back(proof.await).await?;
         }
         archive.check_strays()?;
+        for line in describe_gaps(archive.catalog()) {
+            print(&line);
+        }
         if let Some((_, zxid)) = archive.catalog().recovery_point() {
             print(&format!("{url} is complete up to {zxid}"));
         }

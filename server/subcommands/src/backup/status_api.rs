@@ -13,8 +13,8 @@ use axum::{Json, Router};
 use jiff::Timestamp;
 use quorate_admin::token;
 use quorate_admin::token::is_direct_loopback;
-use quorate_admin::{BACKUP_PATH, BackupPage};
-use quorate_backup::Archive;
+use quorate_admin::{BACKUP_PATH, BackupGap, BackupPage};
+use quorate_backup::{Archive, Gap};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -33,9 +33,6 @@ struct AgentStatus {
     since: Instant,
     /// The number of missing or damaged objects; `None` until the backup's metadata has been read.
     lost_objects: Option<u64>,
-    gaps: u64,
-    /// The time at which the backup resumed after its newest gap.
-    gap_at: Option<Timestamp>,
     passes: u64,
     failed_passes: u64,
 }
@@ -63,8 +60,6 @@ impl AgentState {
             age: Duration::ZERO,
             since: Instant::now(),
             lost_objects: None,
-            gaps: 0,
-            gap_at: None,
             passes: 0,
             failed_passes: 0,
         }))
@@ -86,9 +81,9 @@ impl AgentState {
         page.snapshot_at = snapshot.map(|s| s.uploaded);
         page.proven_zxid = catalog.last_read_back().map(|proof| proof.zxid);
         page.proven_at = catalog.last_read_back().map(|proof| proof.at);
+        page.gaps = Some(catalog.gaps().count() as u64);
+        page.last_gap = catalog.gaps().last().map(reported_gap);
         state.lost_objects = Some(archive.lost_objects() as u64);
-        state.gaps = catalog.gaps().count() as u64;
-        state.gap_at = catalog.gaps().last().map(|(_, snapshot)| snapshot.uploaded);
     }
 
     /// Counts one upload pass of the agent and publishes its error, if any. Returns true if the published error
@@ -157,13 +152,13 @@ impl AgentState {
                 "zk_backup_gaps",
                 "gauge",
                 "Ranges of transactions that are missing from the backup",
-                if_read(state.gaps),
+                page.gaps,
             ),
             (
                 "zk_backup_gap_timestamp_seconds",
                 "gauge",
                 "Time when the backup resumed after its newest gap",
-                second(state.gap_at),
+                second(page.last_gap.map(|gap| gap.found_at)),
             ),
             (
                 "zk_backup_uploads_total",
@@ -184,6 +179,11 @@ impl AgentState {
         };
         all.map(text).concat()
     }
+}
+
+/// Converts a gap to the form in which the status and the commands show it.
+pub(super) fn reported_gap(gap: Gap<'_>) -> BackupGap {
+    BackupGap::new(gap.period, gap.snapshot.uploaded)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
