@@ -5117,7 +5117,7 @@ spec:
                 properties:
                   archivedUntil:
                     description: |-
-                      Time up to which all writes are in the backup (the recovery point). Updated every ten minutes while the backup
+                      Time of the newest state that can be restored (the recovery point). Updated every ten minutes while the backup
                       is healthy.
                     format: date-time
                     nullable: true
@@ -5126,6 +5126,29 @@ spec:
                     description: Most recent backup error. Unset while the backup is healthy.
                     nullable: true
                     type: string
+                  lastGap:
+                    description: >-
+                      Newest period that cannot be restored. Unset if the backup has no gap, or once
+                      the gap has expired.
+                    nullable: true
+                    properties:
+                      foundAt:
+                        description: Time at which the backup agent found the gap.
+                        format: date-time
+                        type: string
+                      from:
+                        description: Start of the period.
+                        format: date-time
+                        type: string
+                      until:
+                        description: End of the period.
+                        format: date-time
+                        type: string
+                    required:
+                    - foundAt
+                    - from
+                    - until
+                    type: object
                   provenAt:
                     description: Time at which the backup was last verified by reading it back and replaying it.
                     format: date-time

@@ -35,10 +35,21 @@ groups:
       runbook_url: docs/runbooks/ZkBackupFailing.md
       summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} fails.
     expr: |
-      max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False"}) == 1
+      max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False", reason!="BackupGap"}) == 1
       unless on (namespace, ensemble)
         last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[10m])
     for: 5m
+    labels:
+      severity: warning
+  - alert: ZkBackupGap
+    annotations:
+      description: The period from {{ $labels.from }} to {{ $labels.until }} cannot
+        be restored.
+      runbook_url: docs/runbooks/ZkBackupGap.md
+      summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} has a
+        gap.
+    expr: |
+      time() - max by (namespace, ensemble, from, until) (zke_backup_gap_found_at_seconds) < 3600
     labels:
       severity: warning
   - alert: ZkBackupUnproven

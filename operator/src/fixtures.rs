@@ -198,6 +198,7 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             behind_seconds: 0,
             snapshot_at: Some(seconds_ago(3000)),
             proven_at: Some(seconds_ago(2900)),
+            gaps: Some(0),
             error: None,
             ..BackupPage::default()
         }),

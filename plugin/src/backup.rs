@@ -57,7 +57,7 @@ async fn history(cluster: &Cluster, args: &Backup, name: &str, path: &str) -> Re
     Ok(0)
 }
 
-/// Formats the backup status for the terminal: location, last archived zxid, last snapshot and last verification.
+/// Formats the backup status for the terminal: gaps, location, last archived zxid, last snapshot and last verification.
 fn format_status(name: &str, spec: &Wanted, report: &BackupPage) -> String {
     let location = match (&spec.url, &spec.volume) {
         (Some(url), _) => url.clone(),
@@ -79,7 +79,13 @@ fn format_status(name: &str, spec: &Wanted, report: &BackupPage) -> String {
         ("last verified", time(report.proven_at)),
     ];
     let rows = rows.map(|(title, value)| format!("  {}{value}\n", pad(title, 18)));
-    format!("all writes of {name} are in the backup\n{}", rows.concat())
+    let summary = match report.describe_gaps() {
+        Some(gaps) => format!("the latest writes of {name} are in the backup, but it has {gaps}"),
+        None if report.gaps == Some(0) => format!("all writes of {name} are in the backup"),
+        // An agent of an earlier release does not report gaps.
+        None => format!("the latest writes of {name} are in the backup"),
+    };
+    format!("{summary}\n{}", rows.concat())
 }
 
 #[cfg(test)]
@@ -98,7 +104,7 @@ mod tests {
         let wanted: Wanted = serde_json::from_value(wanted).unwrap();
         let report = json!({
             "archivedZxid": "0x500000012", "archivedAt": "2026-03-01T12:00:00.5Z", "behindSeconds": 0,
-            "snapshotAt": "2026-03-01T06:00:00.123Z", "provenAt": null, "error": null,
+            "snapshotAt": "2026-03-01T06:00:00.123Z", "provenAt": null, "error": null, "gaps": 0,
         });
         let report: BackupPage = serde_json::from_value(report).unwrap();
         let expected = "\
@@ -109,6 +115,28 @@ all writes of orders are in the backup
   last verified     none yet
 ";
         assert_eq!(format_status("orders", &wanted, &report), expected);
+    }
+
+    #[test]
+    fn backup_status_claims_all_writes_only_if_the_agent_knows_of_no_gap() {
+        let wanted: Wanted = serde_json::from_value(json!({ "url": "s3://b/o" })).unwrap();
+        let summary = |report| {
+            let text = format_status("orders", &wanted, &serde_json::from_value(report).unwrap());
+            text.lines().next().unwrap().to_owned()
+        };
+        let gap = json!({
+            "from": "2026-03-01T11:00:00Z", "until": "2026-03-01T11:20:00Z", "foundAt": "2026-03-01T11:21:00Z",
+        });
+        assert_eq!(
+            summary(json!({ "gaps": 2, "lastGap": gap })),
+            "the latest writes of orders are in the backup, but it has 2 gaps; in the newest, the period from \
+             2026-03-01T11:00:00Z to 2026-03-01T11:20:00Z cannot be restored"
+        );
+        let of_earlier_release = summary(json!({}));
+        assert_eq!(
+            of_earlier_release,
+            "the latest writes of orders are in the backup"
+        );
     }
 
     #[tokio::test]

@@ -222,7 +222,7 @@ fn current_activity(view: &View) -> String {
     }
 }
 
-/// Describes the backup: its URL, the time up to which it has all writes, and its last verification.
+/// Describes the backup: its URL, its recovery point, and its last verification.
 fn backup(backup: &Backup) -> String {
     let Backup {
         url,
@@ -231,7 +231,7 @@ fn backup(backup: &Backup) -> String {
     } = backup;
     let archived = archived_until.as_ref().map_or_else(
         || "nothing is uploaded yet".to_owned(),
-        |time| format!("all writes until at least {time}"),
+        |time| format!("up to date until at least {time}"),
     );
     let verified = proven_at.as_ref();
     let verified = verified.map_or_else(String::new, |time| format!(", last verified {time}"));

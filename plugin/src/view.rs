@@ -84,7 +84,7 @@ pub struct Counts {
 pub struct Backup {
     /// Location of the backup.
     pub url: String,
-    /// The backup contains all writes up to this time.
+    /// Time of the newest state that can be restored.
     pub archived_until: Option<String>,
     /// Time at which the backup was last verified by reading it back and replaying it.
     pub proven_at: Option<String>,

@@ -32,7 +32,7 @@ groups:
 
       - alert: ZkBackupFailing
         expr: |
-          max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False"}) == 1
+          max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False", reason!="BackupGap"}) == 1
           unless on (namespace, ensemble)
             last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[10m])
         for: $(backupFailing.for)
@@ -41,6 +41,16 @@ groups:
         annotations:
           summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} fails.
           description: The condition BackupHealthy says why.
+
+      # A gap cannot be repaired, so the alert ends after an hour, like the reason BackupGap of the condition.
+      - alert: ZkBackupGap
+        expr: |
+          time() - max by (namespace, ensemble, from, until) (zke_backup_gap_found_at_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} has a gap.
+          description: The period from {{ $labels.from }} to {{ $labels.until }} cannot be restored.
 
       - alert: ZkBackupUnproven
         expr: |

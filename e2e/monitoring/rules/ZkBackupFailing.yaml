@@ -28,3 +28,11 @@ tests:
       - eval_time: 10m
         alertname: ZkBackupFailing
         exp_alerts: []
+  - name: a gap has its own alert
+    interval: 1m
+    input_series:
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="BackupHealthy",status="False",reason="BackupGap"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: ZkBackupFailing
+        exp_alerts: []

@@ -94,7 +94,7 @@ pub struct BackupVolume {
 pub struct BackupStatus {
     /// Location of the backup.
     pub url: String,
-    /// Time up to which all writes are in the backup (the recovery point). Updated every ten minutes while the backup
+    /// Time of the newest state that can be restored (the recovery point). Updated every ten minutes while the backup
     /// is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived_until: Option<Time>,
@@ -107,6 +107,21 @@ pub struct BackupStatus {
     /// Most recent backup error. Unset while the backup is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Newest period that cannot be restored. Unset if the backup has no gap, or once the gap has expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_gap: Option<BackupGapStatus>,
+}
+
+/// A period whose writes were never uploaded. Earlier and later times can be restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupGapStatus {
+    /// Start of the period.
+    pub from: Time,
+    /// End of the period.
+    pub until: Time,
+    /// Time at which the backup agent found the gap.
+    pub found_at: Time,
 }
 
 fn two_weeks() -> String {

@@ -107,7 +107,7 @@ mod tls;
 mod updates;
 
 pub use auth::Auth;
-pub use backup::{BACKUP_SUFFIX, Backup, BackupStatus, BackupVolume};
+pub use backup::{BACKUP_SUFFIX, Backup, BackupGapStatus, BackupStatus, BackupVolume};
 pub use bootstrap::{Bootstrap, FromBackup};
 pub use chart_schema::chart_schema;
 pub use client_service::ClientService;

@@ -137,7 +137,8 @@ reasons! {
     }
     "Reasons of BackupHealthy" "A failing backup does not affect the servers, so `Ready` and `Degraded` do not \
     depend on it." {
-        UpToDate "the backup has all writes";
+        UpToDate "the backup has the latest writes. The message names an earlier gap until that expires";
+        BackupGap "in the last hour, the backup has continued after a period that cannot be restored" => "[ZkBackupGap](../runbooks/ZkBackupGap.md)";
         BackupStarting "the pod starts, or uploads the first snapshot" => "wait";
         BackupFailed "an upload fails" => "correct what the message names, such as the URL or the credentials";
         BackupNotRunning "the pod cannot start" => "create the missing Secret or volume";

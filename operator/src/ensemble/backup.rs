@@ -4,7 +4,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{BackupStatus, Reason, condition_type};
+use quorate_admin::{BackupGap, BackupPage};
+use quorate_crd::{BackupGapStatus, BackupStatus, Reason, condition_type};
 
 use super::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{BackupPod, Fault, Observed};
@@ -16,6 +17,10 @@ const LATE_S: i64 = 300;
 
 /// Seconds that the backup pod may take to start and respond before it is reported as faulty.
 const START_GRACE_S: i64 = 120;
+
+/// Seconds for which a new gap makes the condition False, as long as `ZkBackupGap` fires. Nobody can repair a gap, so a
+/// longer time would only hide other failures.
+const NEW_GAP_S: i64 = 3600;
 
 /// Minimum change, in seconds, before `status.backup.archivedUntil` is updated.
 const RECORD_STEP_S: i64 = 600;
@@ -54,7 +59,8 @@ fn evaluate(
         let message = format!("the backup to {url} fails: {error}");
         return (ConditionStatus::False, Reason::BackupFailed, message);
     }
-    let Some(archived) = report.and_then(|report| report.archived_at) else {
+    let Some((report, archived)) = report.and_then(|report| Some((report, report.archived_at?)))
+    else {
         if let Some(end) = &backup.agent_exit {
             let message = format!("the backup to {url} fails: {end}");
             return (ConditionStatus::False, Reason::BackupFailed, message);
@@ -88,11 +94,26 @@ fn evaluate(
         );
         return (ConditionStatus::False, Reason::BackupLate, message);
     }
-    (
-        ConditionStatus::True,
-        Reason::UpToDate,
-        format!("all writes are in {url}"),
-    )
+    evaluate_gaps(report, url, now)
+}
+
+/// Evaluates a backup that has the latest writes.
+fn evaluate_gaps(
+    report: &BackupPage,
+    url: &str,
+    now: Timestamp,
+) -> (ConditionStatus, Reason, String) {
+    let message = match report.describe_gaps() {
+        Some(gaps) => format!("{url} has the latest writes, but has {gaps}"),
+        None if report.gaps == Some(0) => format!("all writes are in {url}"),
+        // An agent of an earlier release does not report gaps.
+        None => format!("{url} has the latest writes"),
+    };
+    let is_new = |gap: BackupGap| now.as_second() - gap.found_at.as_second() < NEW_GAP_S;
+    match report.last_gap.is_some_and(is_new) {
+        true => (ConditionStatus::False, Reason::BackupGap, message),
+        false => (ConditionStatus::True, Reason::UpToDate, message),
+    }
 }
 
 /// Computes `status.backup`; `None` if no backup is configured. Without a report from the agent, the previous values
@@ -129,6 +150,15 @@ pub fn backup_status(
         error: match (before.error, &report.error) {
             (Some(old), Some(new)) if is_same_error(&old, new) => Some(old),
             (_, new) => new.clone(),
+        },
+        // An agent that has not read the backup yet knows no gaps.
+        last_gap: match report.gaps {
+            Some(_) => report.last_gap.map(|gap| BackupGapStatus {
+                from: Time(gap.from),
+                until: Time(gap.until),
+                found_at: Time(gap.found_at),
+            }),
+            None => before.last_gap,
         },
         url: before.url,
     })

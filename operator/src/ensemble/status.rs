@@ -391,7 +391,7 @@ fn conditions(
         let (same, since) = last_transition(before, condition.kind, condition.status, now);
         // Keep the old backup error message if only the object store's request id differs.
         let said = same.filter(|old| {
-            condition.kind == condition_type::BACKUP_HEALTHY
+            condition.reason == Reason::BackupFailed
                 && backup::is_same_error(&old.message, &condition.message)
         });
         meta::Condition {

@@ -49,6 +49,7 @@ enum Family {
     CertificateNotAfter,
     BackupArchived,
     BackupProven,
+    BackupGap,
     LastReconcile,
     SiteInfo,
     SiteServers,
@@ -59,7 +60,7 @@ enum Family {
 }
 
 impl Family {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::Condition,
         Self::MemberInfo,
         Self::ReplicasWanted,
@@ -71,6 +72,7 @@ impl Family {
         Self::CertificateNotAfter,
         Self::BackupArchived,
         Self::BackupProven,
+        Self::BackupGap,
         Self::LastReconcile,
         Self::SiteInfo,
         Self::SiteServers,
@@ -93,6 +95,7 @@ impl Family {
             Self::CertificateNotAfter => "zke_certificate_not_after_seconds",
             Self::BackupArchived => "zke_backup_archived_at_seconds",
             Self::BackupProven => "zke_backup_proven_at_seconds",
+            Self::BackupGap => "zke_backup_gap_found_at_seconds",
             Self::LastReconcile => "zke_looked_at_seconds",
             Self::SiteInfo => "zke_site_info",
             Self::SiteServers => "zke_site_servers",
@@ -118,7 +121,8 @@ impl Family {
             Self::CertificateNotAfter => {
                 "End of the validity of the servers' certificate, unix time"
             }
-            Self::BackupArchived => "All writes up to this time are in the backup, unix time",
+            Self::BackupArchived => "Time of the newest state in the backup, unix time",
+            Self::BackupGap => "When the newest gap in the backup was found, unix time",
             Self::BackupProven => {
                 "When the backup was last read back and replayed without a difference, unix time"
             }
@@ -142,6 +146,7 @@ impl Family {
             Self::ReplicasWanted | Self::ReplicasReady => &["role", "zone"],
             Self::OperationInProgress => &["operation"],
             Self::Waiting => &["reason"],
+            Self::BackupGap => &["from", "until"],
             Self::SiteServers => &["site", "state"],
             Self::SiteInfo
             | Self::SiteVoters
@@ -412,12 +417,17 @@ fn backup_samples(status: &ZkEnsembleStatus, inputs: &MetricInputs<'_>) -> Gauge
         .or(inputs.backup_created_at);
     let proven = on_record.proven_at.as_ref().map(|time| time.0);
     let proven = proven.or(inputs.backup_created_at);
+    let gap = on_record.last_gap.as_ref().map(|gap| {
+        let period = vec![gap.from.0.to_string(), gap.until.0.to_string()];
+        (Family::BackupGap, period, unix_s(gap.found_at.0))
+    });
     [
         (Family::BackupArchived, archived),
         (Family::BackupProven, proven),
     ]
     .into_iter()
     .filter_map(|(family, time)| Some((family, Vec::new(), unix_s(time?))))
+    .chain(gap)
     .collect()
 }
 

@@ -193,6 +193,25 @@ fn backup_verification_time_metric_falls_back_to_the_creation_time_if_never_veri
     assert_eq!(proven(&observed), Some(1_799_996_400.0));
 }
 
+#[test]
+fn backup_gap_metric_names_the_period() {
+    let metrics = Metrics::new().unwrap();
+    let with_backup = crate::fixtures::valid_with_backup();
+    let mut observed = healthy(&with_backup, 2);
+    let report = observed.backup.report.as_mut().unwrap();
+    let gap = quorate_admin::BackupGap::new(crate::fixtures::seconds_ago(60)..now(), now());
+    (report.gaps, report.last_gap) = (Some(1), Some(gap));
+    shown(&metrics, ensemble(3), (&with_backup, &observed), now());
+    let mut lines = scraped(&metrics).into_iter();
+    let line = lines.find(|line| line.starts_with("zke_backup_gap_found_at_seconds{"));
+    let line = line.unwrap();
+    let labels = [
+        format!("from=\"{}\"", gap.from),
+        format!("until=\"{}\"", gap.until),
+    ];
+    assert!(labels.iter().all(|label| line.contains(label)), "{line}");
+}
+
 /// Returns the scraped lines for an ensemble with this `status.site`.
 fn scraped_site(site: serde_json::Value) -> Vec<String> {
     let metrics = Metrics::new().unwrap();

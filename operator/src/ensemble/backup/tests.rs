@@ -1,7 +1,5 @@
 //! Tests the `BackupHealthy` condition, and when the backup record in the status is updated.
 
-use quorate_admin::BackupPage;
-
 use super::*;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_backup};
 
@@ -44,6 +42,50 @@ fn backup_healthy_condition_is_false_when_the_backup_is_late_or_fails() {
         (first.0, first.1),
         (ConditionStatus::Unknown, "BackupStarting")
     );
+}
+
+fn gap_found(seconds: i64) -> BackupGap {
+    let period = seconds_ago(seconds + 90)..seconds_ago(seconds + 10);
+    BackupGap::new(period, seconds_ago(seconds))
+}
+
+#[test]
+fn gap_makes_the_condition_false_for_an_hour_and_is_named_until_it_expires() {
+    for (age, expected) in [
+        (NEW_GAP_S - 1, (ConditionStatus::False, "BackupGap")),
+        (NEW_GAP_S, (ConditionStatus::True, "UpToDate")),
+    ] {
+        let gap = gap_found(age);
+        let (status, reason, message) =
+            reported(|report| (report.gaps, report.last_gap) = (Some(1), Some(gap)));
+        assert_eq!((status, reason), expected);
+        let BackupGap { from, until, .. } = gap;
+        assert_eq!(
+            message,
+            format!(
+                "s3://backups/demo has the latest writes, but has a gap: the period from {from} to {until} \
+                 cannot be restored"
+            )
+        );
+    }
+    let (status, _, message) = reported(|report| report.gaps = None);
+    assert_eq!(status, ConditionStatus::True);
+    assert_eq!(message, "s3://backups/demo has the latest writes");
+}
+
+#[test]
+fn status_keeps_a_gap_until_an_agent_has_read_a_backup_without_it() {
+    let ensemble = valid_with_backup();
+    let record = |before: Option<&BackupStatus>, gaps, last_gap| {
+        let mut observed = healthy(&ensemble, 1);
+        let report = observed.backup.report.as_mut().unwrap();
+        (report.gaps, report.last_gap) = (gaps, last_gap);
+        backup_status(before, &ensemble, &observed).unwrap()
+    };
+    let found = record(None, Some(1), Some(gap_found(0)));
+    assert_eq!(found.last_gap.as_ref().unwrap().from, Time(seconds_ago(90)));
+    assert_eq!(record(Some(&found), None, None), found);
+    assert_eq!(record(Some(&found), Some(0), None).last_gap, None);
 }
 
 #[test]
