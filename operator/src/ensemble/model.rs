@@ -7,6 +7,7 @@
 //! - The nodes: `kubelet`, `mounts`, and `settings` for the way in which a server reads its files.
 //! - The operator's view of the servers: `members`. The source of a migration: `old_ensemble`.
 //! - The applications: `clients` for their connections, `tenants` for their znodes.
+//! - The backup agent, and the check of `BackupHealthy`: `backup`.
 //! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `journal`.
 //! - Control over a reconcile in progress: `tap`, `mutants`.
 //!
@@ -15,6 +16,7 @@
 pub(super) mod admission;
 pub(super) mod api;
 pub(super) mod api_faults;
+pub(super) mod backup;
 mod clients;
 pub(super) mod cluster;
 mod garbage;

@@ -64,6 +64,7 @@ pub(crate) struct Cluster {
     /// Pending spec edits. The next edit is applied each time the ensemble has converged.
     pub(crate) wishes: VecDeque<SpecEdit>,
     pub(crate) checks: Checks,
+    pub(crate) backup: super::backup::Backup,
     /// The value of `Store::changes` at which the controllers had nothing to do.
     idle_at: u64,
 }
@@ -110,6 +111,7 @@ impl Cluster {
             }
         }
         self.run_kubelets(zab, percent);
+        self.run_backup(zab);
     }
 
     /// Deletes an object as a user does. Returns false if it does not exist or admission refuses.

@@ -229,6 +229,10 @@ impl Cluster {
         {
             return;
         }
+        // The backup's observer has no clients.
+        if object.name() == self.backup_pod().0 {
+            return;
+        }
         let groups = planned
             .iter()
             .flat_map(|planned| &planned.ensemble.observers.groups);

@@ -10,7 +10,7 @@ use quorate_crd::SiteServerState;
 
 use super::cluster::Cluster;
 use super::zab::Zab;
-use super::{World, clock, tap};
+use super::{World, tap};
 use crate::ensemble::plan::Plan;
 use crate::members::{
     BootstrapRequest, Credential, MemberCallError, MemberCommandError, MemberReport, Members,
@@ -121,11 +121,9 @@ impl Members for FakeMembers {
     }
 
     async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
-        self.world.zab().leader_of(id_of(ip)).ok_or_else(down)?;
-        Ok(BackupPage {
-            archived_at: Some(clock()),
-            ..BackupPage::default()
-        })
+        self.world
+            .with(|cluster, zab| cluster.backup_report(zab, id_of(ip)))
+            .ok_or_else(down)
     }
 
     async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {

@@ -164,6 +164,7 @@ impl Site {
     }
 
     async fn begin_reconcile(&mut self, mutant: Option<Mutant>) -> Reconcile {
+        self.world.cluster().backup.note_reconcile_start();
         let operator = self.running_operator().await;
         let (namespace, name) = self
             .world
@@ -220,7 +221,7 @@ impl Harness {
         let planned = run.tap.planned();
         match result {
             None => site.reconcile = Some(run),
-            Some(Ok(())) => {}
+            Some(Ok(())) => site.world.with(|cluster, zab| cluster.check_backup(zab)),
             Some(Err(error)) => {
                 self.record(format!("the reconcile fails: {error}"));
                 return None;

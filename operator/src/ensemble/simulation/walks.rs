@@ -9,6 +9,7 @@
 //! - Once the faults end, the ensemble converges, with no help but the documented remedies (`repairs`).
 
 mod advice;
+mod backups;
 mod edits;
 mod faults;
 mod mistakes;
