@@ -47,7 +47,12 @@ pub(super) async fn poll<M: Members>(
             return None;
         }
         let report = context.members.fetch_status(ip).await.ok()?;
-        (!reports_all_in_sync(&report)).then(|| ObjectRef::new(name).within(namespace))
+        if reports_all_in_sync(&report) {
+            return None;
+        }
+        // A reconcile that is blocked or fails makes no plan, and must not be triggered again.
+        context.cache.record_resting_leader(home.clone(), None);
+        Some(ObjectRef::new(name).within(namespace))
     });
     let found: Vec<_> = answers.buffer_unordered(CONCURRENCY).collect().await;
     found.into_iter().flatten().collect()

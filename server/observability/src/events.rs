@@ -226,6 +226,9 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             "this server may not vote with its data directory to \
                                                  bootstrap an ensemble: {why}"
         ),
+        PeerEvent::LogRefused { sid, reason } => {
+            warn!("server {sid} may get a snapshot, and its backup a gap: {reason}");
+        }
         PeerEvent::TransferRefused { reason: why } => warn!("leadership transfer refused: {why}"),
         PeerEvent::ReadOnly { serving: true } => {
             tracing::warn!(

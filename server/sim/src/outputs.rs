@@ -621,6 +621,7 @@ impl Process {
             | PeerEvent::KeeperWrites { .. }
             | PeerEvent::BootstrapRefused { .. }
             | PeerEvent::TransferFailed { .. }
+            | PeerEvent::LogRefused { .. }
             | PeerEvent::TransferRefused { .. } => Ok(()),
         }
     }

@@ -49,7 +49,7 @@ const TAIL: &str = "
 error of a server that exited. `ChangeUndone` names the field manager whose change to an object the operator reverted.
 
 `LeaderChanged` reports each new epoch with its leader and [its cause](../runbooks/ZkElectionChurn.md#what-to-look-at). It is a warning
-if a failure caused it.
+if the voters lost contact. A leader that hands over because of its slow disk or its wrong data counts as a transfer, and logs the reason.
 
 `Rebalanced` and `NotRebalanced` report the end or a failure of a run of [`spec.rebalance`](../kubernetes/rebalance.md).
 ";

@@ -92,7 +92,7 @@ impl Cluster {
         let count = |value: &Value| value.as_u64().map(|n| usize::try_from(n).unwrap());
         let needed = count(&spec["minAvailable"]).unwrap_or_else(|| {
             let away = count(&spec["maxUnavailable"]).unwrap();
-            ordinals(&replicas).len().saturating_sub(away)
+            ordinals(replicas).len().saturating_sub(away)
         });
         !is_covered(name) || self.pods.iter().filter(is_healthy).count() > needed
     }

@@ -195,7 +195,9 @@ fn deletion(
     now: Timestamp,
 ) -> Result<Step, Wait> {
     let mut except = not_catching_up(ensemble, others.quorum, now);
-    except.retain(|lagging| *lagging == id);
+    if !except.contains(&id) {
+        except.clear();
+    }
     volumes::check_idle(ensemble, observed, others, &except, now)?;
     if !others.quorum.is_logged_without(id) {
         return Err(Wait::Logged(ensemble.pod_of(id)));

@@ -21,6 +21,7 @@ pub(super) use self::data_loss::history_conflict;
 pub(super) use self::degraded::duplicate_id;
 use self::fault_tolerance::{NODES, ZONES};
 pub(in crate::ensemble) use self::faults::is_unhealthy;
+pub(super) use self::lag::{lagging_voters, lasting_lag};
 use super::custody::refuses_leader;
 use super::directory::name_of;
 use super::safeguards::{Decision, Safeguards};

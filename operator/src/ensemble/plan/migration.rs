@@ -59,6 +59,7 @@ pub(super) fn plan(
     let record = voters.record();
     let report = conditions::Report {
         voters: &voters,
+        quorum: &quorum,
         state: record.state,
         wait: next.err(),
         stop: Stop::read(ensemble, observed, &quorum, now),

@@ -119,10 +119,12 @@ impl<'a> Safeguards<'a> {
 
     /// Whether `step` is a restart that would complete the deletion of a claim whose data no quorum of others has logged.
     pub(super) fn drops_needed_volume(&self, step: &Step) -> bool {
-        matches!(step, Step::Restart { server_id, pod, .. }
-            if !(startup::is_redundant(self.observed, self.quorum, *server_id)
-                && self.quorum.is_logged_without(*server_id))
-                && !startup::deleted_claims(self.ensemble, self.observed, pod).is_empty())
+        let Step::Restart { server_id, pod, .. } = step else {
+            return false;
+        };
+        let is_spare = startup::is_redundant(self.observed, self.quorum, *server_id)
+            && self.quorum.is_logged_without(*server_id);
+        !is_spare && !startup::deleted_claims(self.ensemble, self.observed, pod).is_empty()
     }
 
     /// Whether `rollout` restarts no healthy voter now, because updates are paused or their window is closed.

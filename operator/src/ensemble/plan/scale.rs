@@ -93,7 +93,7 @@ pub(super) fn plan(
     }
     let victim = match ensemble.site {
         Some(_) => next_to_leave(quorum, &to_prune),
-        None => to_prune.last().copied(),
+        None => (to_prune.iter().copied()).max_by_key(|id| quorum.lags(*id)),
     };
     if let Some(victim) = victim {
         let (wait, step) = split(choose_removal(ensemble, observed, quorum, victim));

@@ -360,6 +360,13 @@ pub enum PeerEvent {
         /// The reason why the transfer was refused.
         reason: TransferRefusal,
     },
+    /// A learner with a backup has asked for the log, and may get a snapshot instead.
+    LogRefused {
+        /// The learner.
+        sid: Sid,
+        /// The reason, for the log.
+        reason: &'static str,
+    },
     /// The successful reply to [`crate::Input::Bootstrap`]: this server has recorded on disk that its empty history is
     /// not the result of data loss, so it may vote.
     Bootstrapped,

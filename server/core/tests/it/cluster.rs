@@ -508,6 +508,7 @@ impl Cluster {
                 Output::Event(
                     event @ (PeerEvent::Transferred { .. }
                     | PeerEvent::TransferFailed { .. }
+                    | PeerEvent::LogRefused { .. }
                     | PeerEvent::TransferRefused { .. }
                     | PeerEvent::MayLeave
                     | PeerEvent::Bootstrapped

@@ -80,7 +80,10 @@ impl ConditionInputs<'_> {
             .or_else(|| site?.fault.clone())
             .or_else(|| self.safeguards.spec_refusal.clone())
             .or_else(|| self.failing_pod())
-            .or_else(|| self.lasting_lag())
+            .or_else(|| {
+                let state = (self.ensemble, self.quorum, self.now);
+                super::lasting_lag(state, |id| self.name_of(id))
+            })
             .or_else(|| self.outage(quorum))
             .or_else(|| self.stop.obstacle())
             .or_else(|| self.remote_outage())

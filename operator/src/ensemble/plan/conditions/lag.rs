@@ -2,43 +2,49 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::jiff::Timestamp;
 use quorate_crd::Reason;
 
 use super::ConditionInputs;
 use crate::ensemble::condition::Finding;
 use crate::ensemble::plan::health::{lagging_for, not_catching_up};
-use crate::ensemble::plan::{STABILIZATION_S, START_GRACE_S};
+use crate::ensemble::plan::{Quorum, STABILIZATION_S, START_GRACE_S};
+use crate::ensemble::validate::ValidatedEnsemble;
+
+/// Reports the voters among `own` whose lag is more than a spike, for `Ready`.
+pub(in crate::ensemble::plan) fn lagging_voters(
+    (ensemble, quorum, now): (&ValidatedEnsemble, &Quorum, Timestamp),
+    own: &BTreeSet<u8>,
+    name_of: impl Fn(u8) -> String,
+) -> Option<Finding> {
+    let lagging = &lagging_for(ensemble, quorum, STABILIZATION_S, now) & own;
+    let names = lagging.into_iter().map(name_of).collect();
+    lag_finding(ensemble, names, "lags behind the leader")
+}
+
+/// Reports voters of any site that do not catch up, for `Degraded`.
+pub(in crate::ensemble::plan) fn lasting_lag(
+    (ensemble, quorum, now): (&ValidatedEnsemble, &Quorum, Timestamp),
+    name_of: impl Fn(u8) -> String,
+) -> Option<Finding> {
+    let lagging = not_catching_up(ensemble, quorum, now);
+    let minutes = START_GRACE_S / 60;
+    let what = format!("has lagged behind the leader for {minutes} min");
+    lag_finding(ensemble, lagging.into_iter().map(name_of).collect(), &what)
+}
+
+/// The message omits the lag, which would cause a status update at every reconcile.
+fn lag_finding(ensemble: &ValidatedEnsemble, names: Vec<String>, what: &str) -> Option<Finding> {
+    let (name, namespace) = (&ensemble.name, &ensemble.namespace);
+    let names = Some(names).filter(|names| !names.is_empty())?.join(", ");
+    let message = format!(
+        "{names} {what}, so the operator stops no voter that keeps up; repair its disk or its network, or reduce the \
+         writes. kubectl quorate status {name} -n {namespace} shows the lag"
+    );
+    Some(Finding::new(Reason::VoterLagging, message))
+}
 
 impl ConditionInputs<'_> {
-    /// Reports own voters whose lag is more than a spike, for `Ready`.
-    pub(super) fn lagging_voters(&self) -> Option<Finding> {
-        let lagging = lagging_for(self.ensemble, self.quorum, STABILIZATION_S, self.now);
-        self.lag_finding(&(&lagging & &self.own_voters()), "lags behind the leader")
-    }
-
-    /// Reports voters of any site that do not catch up, for `Degraded`.
-    pub(super) fn lasting_lag(&self) -> Option<Finding> {
-        let what = format!(
-            "has lagged behind the leader for {} min",
-            START_GRACE_S / 60
-        );
-        self.lag_finding(
-            &not_catching_up(self.ensemble, self.quorum, self.now),
-            &what,
-        )
-    }
-
-    /// The message omits the lag, which would cause a status update at every reconcile.
-    fn lag_finding(&self, ids: &BTreeSet<u8>, what: &str) -> Option<Finding> {
-        let (name, namespace) = (&self.ensemble.name, &self.ensemble.namespace);
-        let message = format!(
-            "{} {what}, so the operator stops no voter that keeps up; repair its disk or its network, or reduce the \
-             writes. kubectl quorate status {name} -n {namespace} shows the lag",
-            self.names_of(ids)
-        );
-        (!ids.is_empty()).then(|| Finding::new(Reason::VoterLagging, message))
-    }
-
     /// Returns the voters that the quorum cannot count on. One that is stopping, or whose restart holds the sites' lease,
     /// may leave at any moment.
     pub(super) fn unreliable_voters(&self) -> BTreeSet<u8> {

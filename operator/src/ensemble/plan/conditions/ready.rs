@@ -70,7 +70,10 @@ impl ConditionInputs<'_> {
         let unready = (old.filter(|old| old.reason == Reason::OldServerRunning))
             .or_else(|| refusal.clone().filter(|_| !is_formed))
             .or_else(|| (quorum.status != ConditionStatus::True).then(|| quorum.finding()))
-            .or_else(|| self.lagging_voters())
+            .or_else(|| {
+                let state = (self.ensemble, self.quorum, self.now);
+                super::lagging_voters(state, &self.own_voters(), |id| self.name_of(id))
+            })
             .or_else(|| self.unready_voters())
             .or(refusal)
             .or_else(|| self.stop.obstacle())

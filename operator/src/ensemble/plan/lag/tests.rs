@@ -134,3 +134,16 @@ fn only_lagging_voters_may_be_evicted_while_the_quorum_needs_all_others() {
     let down = healthy(&valid(3), 1).missing(3);
     assert_eq!(plan(&valid(3), &down, now()).eviction_limit, None);
 }
+
+#[test]
+fn scale_down_removes_a_lagging_voter_first() {
+    let mut ensemble = valid(5);
+    ensemble.replicas = 3;
+    for (ages_ms, first) in [([0, 0, 0, 0, 0], 5), ([0, 0, 0, 5000, 0], 4)] {
+        let step = plan(&ensemble, &with_ages(&ages_ms), now()).step;
+        assert_eq!(
+            step.map(|step| step.moved_votes()),
+            Some((None, Some(first)))
+        );
+    }
+}

@@ -12,12 +12,13 @@ use crate::ensemble::condition::ConditionStatus::{False, True, Unknown};
 use crate::ensemble::condition::{Condition, Finding};
 use crate::ensemble::plan::safeguards::{Decision, Safeguards};
 use crate::ensemble::plan::{
-    START_GRACE_S, Stop, Wait, classes, conditions, seconds_since, serves,
+    Quorum, START_GRACE_S, Stop, Wait, classes, conditions, seconds_since, serves,
 };
 
 /// The planner's results, from which the conditions are computed.
 pub(super) struct Report<'a> {
     pub(super) voters: &'a MigrationVoters<'a>,
+    pub(super) quorum: &'a Quorum,
     pub(super) state: MigrationState,
     /// The reason why no vote moves now.
     pub(super) wait: Option<Wait>,
@@ -70,6 +71,14 @@ impl Report<'_> {
         }
     }
 
+    /// Returns the name of the pod that has the vote `id`.
+    fn voter_pod(&self, id: u8) -> String {
+        match self.voters.new_votes(id) {
+            true => self.voters.ensemble.pod_of(id),
+            false => self.voters.spec.pod_of(id),
+        }
+    }
+
     fn new_server_problems(&self) -> String {
         let ids = self.voters.ids.iter();
         Vec::from_iter(ids.filter_map(|id| self.voters.new_server_problem(*id))).join("; ")
@@ -90,7 +99,9 @@ impl Report<'_> {
             let message = format!("waiting for the readiness probe of {}", pod.pod);
             Err(Finding::new(Reason::VotersNotReady, message))
         } else {
-            Ok(progressing.finding())
+            let state = (self.voters.ensemble, self.quorum, self.now);
+            let lag = conditions::lagging_voters(state, &self.voters.ids, |id| self.voter_pod(id));
+            lag.map_or_else(|| Ok(progressing.finding()), Err)
         }
     }
 
@@ -111,11 +122,7 @@ impl Report<'_> {
             let message = format!("no server has a leader; {absent}");
             return Condition::new(QUORUM_AVAILABLE, False, Reason::NoLeader, message);
         };
-        let pod = match voters.new_votes(id) {
-            true => voters.ensemble.pod_of(id),
-            false => voters.spec.pod_of(id),
-        };
-        let message = format!("{pod} is the leader, with a quorum");
+        let message = format!("{} is the leader, with a quorum", self.voter_pod(id));
         Condition::new(QUORUM_AVAILABLE, True, Reason::QuorumHealthy, message)
     }
 
@@ -161,6 +168,10 @@ impl Report<'_> {
             .or_else(|| self.blocked())
             .or_else(|| classes::unbound(voters.ensemble, observed, self.now))
             .or_else(|| self.failing_pod())
+            .or_else(|| {
+                let state = (voters.ensemble, self.quorum, self.now);
+                conditions::lasting_lag(state, |id| self.voter_pod(id))
+            })
             .or_else(|| self.stop.obstacle())
     }
 

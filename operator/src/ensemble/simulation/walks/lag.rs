@@ -100,6 +100,7 @@ fn lag_triggers_a_reconcile_of_an_ensemble_at_rest() {
     walk.world.pass(0);
     walk.world.wait(2);
     assert_eq!(walk.world.poll_lag(), 1);
+    assert_eq!(walk.world.poll_lag(), 0, "the reconcile may be blocked");
     walk.round();
     assert_eq!(reason(&walk, "DisruptionSafe"), "VoterLagging");
     assert_eq!(walk.world.poll_lag(), 0, "its own reconciles follow");

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Walk;
 use crate::ensemble::model::clock;
 use crate::ensemble::model::cluster::{Cluster, USERS_SECRET};
-use crate::ensemble::model::kubelet::Container;
+use crate::ensemble::model::kubelet::{Container, Pod};
 use crate::ensemble::model::old_ensemble::OLD;
 use crate::ensemble::model::settings::FATAL_SETTING;
 use crate::ensemble::model::store::{CLAIMS, merge, text};
@@ -143,14 +143,21 @@ fn delete_named_pods(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Whether no quorum has data, and the user has deleted the claim of the voter from which a recovery would continue.
+/// Whether no quorum has data or can start, and the user has deleted the claim of the voter from which a recovery would continue.
 fn is_survivor_deleted(cluster: &mut Cluster, zab: &mut Zab) -> bool {
     let with_data = zab.voters_with_data();
     let survivor = with_data
         .iter()
         .max_by_key(|id| zab.servers[id].disk.history());
     let claim = survivor.and_then(|id| cluster.store.object(CLAIMS, &cluster.claim_of(*id)));
-    with_data.len() < zab.config().quorum() && claim.is_some_and(|claim| claim.is_terminating())
+    // A pod with a broken image could start only after its deletion, which would take the deleted claim with it.
+    let is_stuck = |id: &u8| {
+        let claim = cluster.store.object(CLAIMS, &cluster.claim_of(*id));
+        let is_broken = |pod: &Pod| cluster.broken_images.contains(&pod.image);
+        claim.is_some_and(|claim| claim.is_terminating()) && cluster.pod(*id).is_some_and(is_broken)
+    };
+    let usable = with_data.iter().filter(|id| !is_stuck(id)).count();
+    usable < zab.config().quorum() && claim.is_some_and(|claim| claim.is_terminating())
 }
 
 impl Walk {

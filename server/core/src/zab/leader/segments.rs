@@ -27,13 +27,13 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Zxid};
 
 use super::Leading;
-use super::link::LinkState;
+use super::link::{Link, LinkState};
 use crate::db::LogEntry;
 use crate::io::{DiskOp, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::append_cost;
 use crate::local::history::SyncPlan;
-use crate::status::Synchronization;
+use crate::status::{PeerEvent, Synchronization};
 use crate::zab::synchronize;
 
 /// The largest segment in bytes. The leader's appends wait while it is read.
@@ -57,10 +57,15 @@ impl Leading {
         let can_spare_voter =
             is_established && self.is_quorum_connected(&local.ensemble) && !local.is_disk_stalled();
         let common = self.last_common(last_zxid, local);
-        let (Some(link), Some(after)) = (self.links.get_mut(&id), common) else {
+        let Some(link) = self.links.get_mut(&id).filter(|link| link.wants_log) else {
             return false;
         };
-        if !(link.waits_for_log(&local.ensemble) || link.wants_log && can_spare_voter) {
+        let Some(after) = common else {
+            refuse(link, "the leader's timeline does not cover its data", out);
+            return false;
+        };
+        if !link.waits_for_log(&local.ensemble) && !can_spare_voter {
+            refuse(link, "the leader needs it for a quorum", out);
             return false;
         }
         if !is_established {
@@ -120,26 +125,41 @@ impl Leading {
             return;
         };
         let supports_plan = plan == SyncPlan::Diff || link.capabilities.transfer;
-        let is_usable = !segment.is_empty() && (link.observer || !segment.iter().any(is_reconfig));
         let keeps_up = link.catch_up.record(
             segment.iter().map(|entry| append_cost(&entry.raw)).sum(),
             local.disk.appended_bytes(),
             local.ticks(local.cfg.init_limit),
             local.awake.now(),
         );
+        let obstacle = if !supports_plan {
+            Some("it cannot drop its uncommitted transactions")
+        } else if segment.is_empty() {
+            Some("the leader has purged that log, or has itself received a snapshot")
+        } else if !link.observer && segment.iter().any(is_reconfig) {
+            Some("it is a voter, and the members have changed")
+        } else {
+            (!keeps_up).then_some("it catches up hardly faster than clients write")
+        };
         if supports_plan && is_complete {
             self.send_sync(id, last_zxid, plan, &segment, local, out);
-        } else if supports_plan && is_usable && keeps_up {
+        } else if let Some(reason) = obstacle {
+            refuse(link, reason, out);
+            self.start_sync(id, last_zxid, local, out);
+        } else {
             link.state = LinkState::ExpectAckEpoch;
             let sync = send_segment(id, plan, segment, last, out);
             if let Some(sid) = link.sid {
                 synchronize::report(sid, sync, out);
             }
-        } else {
-            link.wants_log = false;
-            self.start_sync(id, last_zxid, local, out);
         }
     }
+}
+
+/// Ends the learner's claim to segments, and reports why.
+fn refuse(link: &mut Link, reason: &'static str, out: &mut Outputs) {
+    link.wants_log = false;
+    let refused = link.sid.map(|sid| PeerEvent::LogRefused { sid, reason });
+    out.extend(refused.map(Output::Event));
 }
 
 /// Queues the packets of a segment that ends with `last`.
