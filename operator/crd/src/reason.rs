@@ -242,7 +242,7 @@ reasons! {
         MovingVote "moves a vote between an old and a new server";
         FinishingMigration "gives the members the addresses of the new servers";
         TestingReconfiguration "tests whether external servers follow a reconfiguration";
-        ChangingAddress "gives a voter its advertised host";
+        ChangingAddress "gives a voter its advertised host, or adds or removes the client addresses in the member lines";
         PromotingMember "makes an external observer a voter";
         DemotingMember "makes an external voter an observer";
         RemovingMember "removes an external member, or a voter of a removed site";

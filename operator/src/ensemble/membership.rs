@@ -8,6 +8,9 @@ use crate::members::{ConfigVersion, ReportedConfig};
 /// Highest server id of a voter; observer ids start above it.
 pub const VOTER_ID_MAX: u8 = 31;
 
+/// The plaintext client port. It stays in `zoo.cfg` if only TLS is served; a separate setting then closes it.
+pub const CLIENT_PORT: u16 = 2181;
+
 /// One version of the ensemble's dynamic config: its voters and server lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
@@ -44,6 +47,17 @@ impl Membership {
         self.server_lines().find(|line| line.id == id)
     }
 
+    /// Returns all lines after a reconfiguration that adds or replaces the `joining` ones, and removes the `leaving` ids.
+    pub fn lines_after(&self, joining: &[String], leaving: &[u8]) -> Vec<String> {
+        let id_of = |line: &String| ServerLine::parse(line).map(|line| line.id);
+        let gone: BTreeSet<u8> = (joining.iter().filter_map(id_of))
+            .chain(leaving.iter().copied())
+            .collect();
+        let kept = self.lines.iter();
+        let kept = kept.filter(|line| id_of(line).is_none_or(|id| !gone.contains(&id)));
+        kept.chain(joining).cloned().collect()
+    }
+
     /// Parses `status.membership`. Returns `None` if it has no voters, an id out of range or an invalid version. The
     /// voters of an ensemble with sites may have any id.
     pub fn from_record(record: &quorate_crd::Membership, is_site: bool) -> Option<Self> {
@@ -73,6 +87,15 @@ impl From<&ReportedConfig> for Membership {
             voters: config.voters.clone(),
             lines: config.members.clone(),
         }
+    }
+}
+
+/// Returns `line` with or without the client address of the operator's servers.
+pub fn with_client_address(line: &str, is_listed: bool) -> String {
+    let peers = line.split_once(';').map_or(line, |(peers, _)| peers);
+    match is_listed {
+        true => format!("{peers};0.0.0.0:{CLIENT_PORT}"),
+        false => peers.to_owned(),
     }
 }
 
@@ -116,7 +139,7 @@ impl<'a> ServerLine<'a> {
         address.is_ok_and(|address| address.is_unspecified())
     }
 
-    /// Whether the line has a client address, which a reconfiguration requires of each line that it writes.
+    /// Whether the line has a client address, which an incremental reconfiguration requires of a joining line.
     pub fn has_client_port(&self) -> bool {
         self.client.is_some()
     }

@@ -27,7 +27,8 @@
 //! 4. Remove or replace a voter (`scale.rs`, `replace.rs`). A leaving voter need not be restarted first.
 //! 5. Restart an outdated pod: a voter (`rollout.rs`), else an observer (`observers.rs`), else the backup server
 //!    (`backup.rs`). Healthy voters wait for the observers, which act as canaries.
-//! 6. Add a voter, unless a rollout of the voters is running (`scale.rs`).
+//! 6. Add or remove the client addresses in the member lines (`member_lines.rs`). Then add a voter, unless a rollout of
+//!    the voters is running (`scale.rs`).
 //! 7. Replace a volume of another class (`classes.rs`), or expand one (`volumes.rs`).
 //! 8. Delete the volume of a removed voter (`retention.rs`).
 //! 9. Return a voter that fails on a new template to the proven one (`templates.rs`).
@@ -87,6 +88,7 @@ mod evictions;
 mod health;
 mod joining;
 mod lag;
+mod member_lines;
 mod migration;
 mod observers;
 mod peer_tls;
@@ -182,6 +184,8 @@ pub struct Plan {
     /// The current membership; empty in a site that has neither joined an ensemble nor may found one. The caller saves
     /// it in the status before acting on the plan.
     pub members: Membership,
+    /// Whether the line of a voter that the step adds lists a client address.
+    pub joins_with_address: bool,
     /// The bootstrap state. The caller saves it in the status before acting on the plan.
     pub formation: Formation,
     /// The outcome of the user's latest request to recover from quorum loss. The caller saves it in the status before
@@ -279,10 +283,12 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     let restarts = restarts.into_iter().flatten();
     let of_site = site.as_ref().map(|site| site.proposals(&rollout));
     let of_site = of_site.unwrap_or_default();
+    let readdress =
+        (of_site.readdress).or_else(|| member_lines::correction(ensemble, observed, &quorum));
     let routine = (form.into_iter())
         .chain(classes::correction(ensemble, observed, now))
         .chain(of_site.removal)
-        .chain(order_steps(restarts, of_site.readdress, may_add, &scale))
+        .chain(order_steps(restarts, readdress, may_add, &scale))
         .chain(of_site.external)
         .chain(volume_replacement)
         .chain(volumes.step)
@@ -356,6 +362,7 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         migration,
         peer_tls: ensemble.tls.peer_phase,
         members: joining::members_to_apply(ensemble, observed, quorum.members.clone()),
+        joins_with_address: member_lines::joins_with_address(ensemble, observed, &quorum),
         site: site.map(|site| site.plan),
         voter_replicas: scale.voter_replicas,
         is_stopped: stop == Stop::Stopped,
@@ -382,7 +389,7 @@ fn requeue_after(decision: &safeguards::Decision, resting: bool, awaits_log: boo
     }
 }
 
-/// Orders steps by priority: removal or replacement of a voter, restarts, the change of a voter's address, addition of
+/// Orders steps by priority: removal or replacement of a voter, restarts, a change of addresses, addition of
 /// a voter. A leaving voter need not be restarted first, and an addition needs `may_add`.
 fn order_steps(
     restarts: impl Iterator<Item = Step>,

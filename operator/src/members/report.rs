@@ -93,6 +93,8 @@ pub struct MemberReport {
     pub config: ReportedConfig,
     /// State of the server's reloadable settings; `None` if it does not reload settings at runtime.
     pub settings: Option<SettingsPage>,
+    /// Whether the server's `zoo.cfg` has `clientPort`. False for releases that need a client address in member lines.
+    pub has_client_port: bool,
     /// The state of each learner if this server is the leader; otherwise empty.
     pub learners: Vec<Learner>,
     /// A recent TLS or SASL failure on a connection to another server. For a server that has no member list yet, the
@@ -147,6 +149,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
                 members: config.members,
             },
             settings: page.settings,
+            has_client_port: page.configured_client_port.is_some(),
             learners: page.learners,
         })
     }

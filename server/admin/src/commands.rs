@@ -87,7 +87,7 @@ pub struct VoteRequest {
     pub generation: u32,
 }
 
-/// An incremental reconfiguration. `Id` is the type of server ids.
+/// A reconfiguration: either `joining` and `leaving`, or `members`. `Id` is the type of server ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MembershipChange<Id = i64> {
@@ -100,6 +100,9 @@ pub struct MembershipChange<Id = i64> {
     /// The server ids of the members to remove.
     #[serde(default = "Vec::new")]
     pub leaving: Vec<Id>,
+    /// The `server.N=...` lines of all members. Unlike a joining line, they need no client port.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
 }
 
 /// Transfers the leadership to another voter.
@@ -147,6 +150,7 @@ mod tests {
             assert_eq!(call.target, format!("/v1/leader/transfer?{query}"));
         }
         let change = MembershipChange {
+            members: Vec::new(),
             from_version: Some("1f".into()),
             joining: Vec::new(),
             leaving: vec![2],

@@ -73,6 +73,9 @@ pub struct SiteRecord {
     /// and 2 if they also connect with it.
     #[serde(default)]
     pub peer_tls_phases: u8,
+    /// Whether the site's servers take their client port from `zoo.cfg`, so that member lines need no client address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_client_port: bool,
 }
 
 /// The right to take one disruptive step. It has no timeout.

@@ -78,6 +78,9 @@ pub struct StatusPage<Id = i64> {
     pub config: ConfigPage<Id>,
     /// State of the runtime-reloadable settings; `None` if `quorate.settings.revision` is not set.
     pub settings: Option<SettingsPage>,
+    /// `clientPort` in the settings file as last read; `None` without it, and from releases that do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub configured_client_port: Option<u16>,
     /// The connected followers and observers. Empty unless this server is the leader.
     pub learners: Vec<LearnerPage<Id>>,
     /// On a leader, the number of proposals that its own disk has not flushed. 0 from releases that do not report it.

@@ -35,6 +35,8 @@ const MEMBERSHIP_KEY_PREFIXES: [&str; 5] = [
 pub struct RuntimeSettings {
     /// `quorate.settings.revision`. If `None`, `zoo.cfg` is read only at startup.
     pub revision: Option<String>,
+    /// `clientPort`, on which the next process listens. A change does not move the running listener.
+    pub client_port: Option<u16>,
     /// `maxClientCnxns`: the maximum number of connections per client IP address and listener. `None` means unlimited.
     pub connections_per_ip_max: Option<usize>,
     /// `maxCnxns`: the maximum number of connections per listener. `None` means unlimited.
@@ -74,6 +76,7 @@ impl RuntimeSettings {
             |key| -> Result<Option<usize>, ConfigError> { Ok(r.count_or_off(key)?.map(to_usize)) };
         Ok(Self {
             revision: revision(r)?,
+            client_port: r.port("clientPort")?,
             connections_per_ip_max: limit("maxClientCnxns")?,
             connections_max: limit("maxCnxns")?,
             sessionless_timeout: ms(r.count("nio.sessionlessCnxnTimeout")?),

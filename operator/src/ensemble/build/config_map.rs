@@ -20,7 +20,7 @@ pub use self::file_settings::FileSettings;
 use super::fingerprint::is_legacy_hash;
 use super::volumes::{DATA_DIR, LOG_DIR};
 use super::{Zones, auth, labels, properties, tls};
-use crate::ensemble::membership::Membership;
+use crate::ensemble::membership::{CLIENT_PORT, Membership, with_client_address};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Name of the pod volume with the ConfigMap.
@@ -92,7 +92,7 @@ fn is_runtime(key: &str) -> bool {
     keys::is_runtime(normalize_key(key))
 }
 
-/// Renders the end of every `zoo.cfg`: the seeds, zones and members.
+/// Renders the end of every `zoo.cfg`: the seeds, zones, client port and members. A change of it restarts no pod.
 pub(super) fn member_section(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
@@ -199,11 +199,11 @@ pub(in crate::ensemble) fn lists_members(
     !members.voters.is_empty() && has_all_lines && is_established
 }
 
-/// Renders the member lines of `zoo.cfg`; during a migration, the old and the new address of each voter instead.
+/// Renders the client port and the member lines; during a migration, the old and the new address of each voter instead.
 fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     let mut text = String::new();
     if ensemble.migrating().is_some() {
-        let new = members.voters.iter().map(|id| server_line(ensemble, *id));
+        let new = members.voters.iter().map(|id| server_line(ensemble, *id, true));
         for (old, new) in members.lines.iter().zip(new) {
             push_line(
                 &mut text,
@@ -216,6 +216,7 @@ fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
         }
         return text;
     }
+    push_line(&mut text, &format!("clientPort={CLIENT_PORT}"));
     if !lists_members(ensemble, members) {
         return text;
     }
@@ -229,17 +230,17 @@ fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     }
     if members.lines.is_empty() {
         for id in &members.voters {
-            push_line(&mut text, &server_line(ensemble, *id));
+            push_line(&mut text, &server_line(ensemble, *id, false));
         }
     }
     text
 }
 
-/// Returns a voter's `server.N` line. It lists the plaintext client port even if only TLS is served, so that changing
-/// the TLS mode needs no reconfiguration; a separate setting closes that port.
-pub fn server_line(ensemble: &ValidatedEnsemble, server_id: u8) -> String {
+/// Returns a voter's `server.N` line. `plan/member_lines.rs` decides whether it lists a client address.
+pub fn server_line(ensemble: &ValidatedEnsemble, server_id: u8, lists_client: bool) -> String {
     let host = ensemble.host_of(&ensemble.pod_of(server_id));
-    format!("server.{server_id}={host}:2888:3888:participant;0.0.0.0:2181")
+    let line = format!("server.{server_id}={host}:2888:3888:participant");
+    with_client_address(&line, lists_client)
 }
 
 fn push_line(text: &mut String, line: &str) {

@@ -12,7 +12,8 @@ use tokio::time::timeout;
 use super::delete::{DELETE_TIMEOUT, Deletion, delete};
 use crate::ensemble::build::server_line;
 use crate::ensemble::context::Context;
-use crate::ensemble::plan::{ExpectedProcess, Step, TargetServer};
+use crate::ensemble::membership::{Membership, ServerLine};
+use crate::ensemble::plan::{ExpectedProcess, Plan, Step, TargetServer};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{
@@ -35,7 +36,7 @@ pub(super) enum StepOutcome {
 }
 
 /// Executes a step after confirming that this operator still holds the Lease. A restart is skipped unless the
-/// server is as `expected`.
+/// server is as the plan expects.
 ///
 /// # Errors
 ///
@@ -44,11 +45,20 @@ pub(super) enum StepOutcome {
 pub(super) async fn execute_step<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
+    plan: &Plan,
     step: &Step,
-    expected: Option<&ExpectedProcess>,
 ) -> Result<StepOutcome, ReconcileError> {
     context.leadership.confirm().await?;
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
+    let expected = (plan.site.as_ref()).and_then(|site| site.guard.expected.as_ref());
+    let line_of = |id| server_line(ensemble, id, plan.joins_with_address);
+    let reconfigure = async |via: &TargetServer, from, joining, leaving| {
+        let Some(change) = membership_change(&plan.members, from, joining, leaving) else {
+            return StepOutcome::Stale;
+        };
+        let members = &context.members;
+        outcome_of_command(via, members.reconfigure(via.ip, &credential, &change).await)
+    };
     let outcome = match step {
         Step::Bootstrap { servers, restored } => {
             bootstrap(context, ensemble, &credential, (servers, *restored)).await
@@ -65,8 +75,8 @@ pub(super) async fn execute_step<M: Members>(
             server_id,
             ..
         } => {
-            let joining = vec![server_line(ensemble, *server_id)];
-            reconfigure(context, &credential, via, *from, joining, Vec::new()).await
+            let joining = vec![line_of(*server_id)];
+            reconfigure(via, *from, joining, Vec::new()).await
         }
         Step::ReplaceVoter {
             via,
@@ -75,9 +85,9 @@ pub(super) async fn execute_step<M: Members>(
             leaving,
             ..
         } => {
-            let joining = vec![server_line(ensemble, *joining)];
+            let joining = vec![line_of(*joining)];
             let leaving = vec![*leaving];
-            reconfigure(context, &credential, via, *from, joining, leaving).await
+            reconfigure(via, *from, joining, leaving).await
         }
         Step::RemoveVoter {
             via,
@@ -86,7 +96,7 @@ pub(super) async fn execute_step<M: Members>(
             ..
         } => {
             let leaving = vec![*server_id];
-            reconfigure(context, &credential, via, *from, Vec::new(), leaving).await
+            reconfigure(via, *from, Vec::new(), leaving).await
         }
         Step::ChangeMember {
             via,
@@ -97,8 +107,11 @@ pub(super) async fn execute_step<M: Members>(
         } => {
             let leaving = line.is_none().then_some(*server_id).into_iter().collect();
             let joining = line.iter().cloned().collect();
-            reconfigure(context, &credential, via, *from, joining, leaving).await
+            reconfigure(via, *from, joining, leaving).await
         }
+        Step::ChangeClientAddresses {
+            via, from, lines, ..
+        } => reconfigure(via, *from, lines.clone(), Vec::new()).await,
         Step::TransferLeadership { leader, target, .. } => {
             let members = &context.members;
             let result = members
@@ -143,8 +156,8 @@ pub(super) async fn execute_step<M: Members>(
         }
         Step::FinishMigration { via, from, leaving } => {
             let ids = ensemble.initial_membership().voters.into_iter();
-            let joining = ids.map(|id| server_line(ensemble, id)).collect();
-            reconfigure(context, &credential, via, *from, joining, leaving.clone()).await
+            let joining = ids.map(line_of).collect();
+            reconfigure(via, *from, joining, leaving.clone()).await
         }
         Step::RecreateSet { name, uid, version } => {
             let seen = (uid.as_str(), version.as_str());
@@ -199,21 +212,31 @@ async fn bootstrap<M: Members>(
     }
 }
 
-async fn reconfigure<M: Members>(
-    context: &Context<M>,
-    credential: &Credential,
-    via: &TargetServer,
+/// Builds the request that changes the config `from`. An incremental request requires a client address in each joining
+/// line, so other lines need the complete list. Returns `None` if `members`, from which that is built, is not that config.
+fn membership_change(
+    members: &Membership,
     from: ConfigVersion,
     joining: Vec<String>,
     leaving: Vec<u8>,
-) -> StepOutcome {
-    let change = MembershipChange {
-        from_version: Some(from.to_string()),
-        joining,
-        leaving,
-    };
-    let members = &context.members;
-    outcome_of_command(via, members.reconfigure(via.ip, credential, &change).await)
+) -> Option<MembershipChange> {
+    let from_version = Some(from.to_string());
+    let has_address = |line: &String| ServerLine::parse(line).is_some_and(|l| l.has_client_port());
+    if joining.iter().all(has_address) {
+        return Some(MembershipChange {
+            from_version,
+            joining,
+            leaving,
+            members: Vec::new(),
+        });
+    }
+    let is_complete = (members.voters.iter()).all(|id| members.line_of(*id).is_some());
+    (members.version == from && is_complete).then(|| MembershipChange {
+        from_version,
+        joining: Vec::new(),
+        leaving: Vec::new(),
+        members: members.lines_after(&joining, &leaving),
+    })
 }
 
 fn outcome_of_command(

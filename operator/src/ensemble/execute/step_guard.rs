@@ -37,9 +37,7 @@ pub(super) async fn try_step<M: Members>(
         return Ok(());
     }
     outcome.step_attempted = true;
-    let site = persisted.plan.site.as_ref();
-    let expected = site.and_then(|site| site.guard.expected.as_ref());
-    let result = execute_step(context, ensemble, step, expected).await?;
+    let result = execute_step(context, ensemble, &persisted.plan, step).await?;
     site::release_if_refused(context, persisted, &result).await;
     events::publish_step(&context.recorder, &persisted.object, step, &result).await;
     match result {

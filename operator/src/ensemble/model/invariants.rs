@@ -349,6 +349,16 @@ impl Cluster {
         }
     }
 
+    /// Checks that a starting server has a client port, in its `zoo.cfg` or in the member lines.
+    pub(super) fn check_client_port(zab: &mut Zab, id: u8, settings: &Settings) {
+        let config = &zab.servers[&id].disk.config;
+        let lacks_port = config.line_of(id).is_some_and(|l| !l.has_client_port());
+        if lacks_port && settings.get("clientPort").is_none() {
+            zab.journal
+                .fail(format!("server {id} starts without a client port"));
+        }
+    }
+
     /// Checks that a server dials no pod of an ensemble with another namespace or name.
     pub(super) fn check_peers(&self, zab: &mut Zab, id: u8) {
         let domain = |service: &str| format!(".{service}.{}.svc.cluster.local", self.namespace);

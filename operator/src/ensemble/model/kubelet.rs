@@ -180,6 +180,7 @@ impl Cluster {
         };
         zab.start(id, launch);
         self.check_peers(zab, id);
+        Self::check_client_port(zab, id, &settings);
         (pod.settings, pod.refusal) = (Some(Arc::new(settings)), None);
         Ok(())
     }
@@ -277,6 +278,8 @@ impl Cluster {
         });
         Some(MemberReport {
             settings,
+            has_client_port: pod.setting("clientPort").is_some()
+                && !self.earlier_images.contains(&pod.image),
             leader_changes: self.leader_changes.clone(),
             ..zab.report(id)?
         })

@@ -163,7 +163,12 @@ impl Members for FakeMembers {
         credential: &Credential,
         change: &MembershipChange,
     ) -> Result<(), MemberCommandError> {
-        let is_committed = self.command(("reconfigure-server", ip, credential), |_, zab, id| {
+        let is_committed = self.command(("reconfigure-server", ip, credential), |cluster, zab, id| {
+            let image = cluster.pod(id).map(|pod| &pod.image);
+            let is_earlier = image.is_some_and(|image| cluster.earlier_images.contains(image));
+            if is_earlier && !change.members.is_empty() {
+                return Err("unknown field `members`".to_owned());
+            }
             zab.journal
                 .record(format!("{} asks for {change:?}", self.caller));
             let is_committed = zab.reconfigure(id, change)?;

@@ -15,7 +15,6 @@ use quorate_admin::{History, Role, Zxid};
 use quorate_crd::{ExternalRole, SiteRole};
 
 use super::Observed;
-use crate::ensemble::build::server_line;
 use crate::ensemble::membership::{Membership, ServerLine};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{
@@ -161,6 +160,7 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         zxid_committed: Zxid::from_u64(zxid),
         disk_lag_txns: 0,
         disk_lag_ms: 0,
+        has_client_port: false,
         restored: None,
         migration: None,
         config: ReportedConfig::default(),
@@ -179,10 +179,8 @@ pub(in crate::ensemble) fn misaddressed_voters(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
 ) -> BTreeSet<u8> {
-    let differs = |line: &ServerLine<'_>| {
-        let wanted = server_line(ensemble, line.id);
-        ServerLine::parse(&wanted).is_some_and(|wanted| wanted.host() != line.host())
-    };
+    let differs =
+        |line: &ServerLine<'_>| ensemble.host_of(&ensemble.pod_of(line.id)) != line.host();
     let lines = members.server_lines();
     lines
         .filter(|line| ensemble.own_ids().contains(&line.id) && members.voters.contains(&line.id))

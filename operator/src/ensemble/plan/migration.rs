@@ -76,6 +76,7 @@ pub(super) fn plan(
         leader: voters.leader(),
         committed: quorum.replication.committed,
         lagging_voters: health::lagging_voters(ensemble, &quorum, now),
+        joins_with_address: true,
         eviction_limit: evictions::limit(ensemble, observed, &quorum),
         members: ensemble.old_members(spec, &record.peer_service),
         formation: ensemble.formation.clone(),

@@ -111,6 +111,17 @@ pub enum Step {
         /// The member's name in messages.
         name: String,
     },
+    /// Adds or removes the client addresses in the member lines by a reconfiguration.
+    ChangeClientAddresses {
+        /// The server that receives the reconfiguration request: the leader, unless that is in another site.
+        via: TargetServer,
+        /// The expected config version. The reconfiguration fails if the version has changed.
+        from: ConfigVersion,
+        /// The changed `server.N=...` lines.
+        lines: Vec<String>,
+        /// Whether the new lines list a client address.
+        are_listed: bool,
+    },
     /// Transfers the leadership to a voter of the preferred site.
     TransferLeadership {
         /// The leader, which receives the request.
@@ -212,6 +223,7 @@ impl Step {
             Self::ReplaceVoter { .. } => Reason::ReplacingVoter,
             Self::RemoveVoter { .. } => Reason::RemovingVoter,
             Self::ChangeMember { change, .. } => change.reason(),
+            Self::ChangeClientAddresses { .. } => Reason::ChangingAddress,
             Self::TransferLeadership { .. } => Reason::TransferringLeadership,
             Self::GrowVolume { .. } => Reason::GrowingVolume,
             Self::DeleteVolume { .. } => Reason::DeletingVolume,
@@ -233,6 +245,7 @@ impl Step {
             Self::MoveVote { server, .. } => Some(&server.pod),
             Self::Bootstrap { .. }
             | Self::ChangeMember { .. }
+            | Self::ChangeClientAddresses { .. }
             | Self::TransferLeadership { .. }
             | Self::DeleteVolume { .. }
             | Self::RecreateSet { .. }
@@ -258,6 +271,7 @@ impl Step {
             },
             Self::Bootstrap { .. }
             | Self::Restart { .. }
+            | Self::ChangeClientAddresses { .. }
             | Self::TransferLeadership { .. }
             | Self::GrowVolume { .. }
             | Self::DeleteVolume { .. }
@@ -314,6 +328,11 @@ impl Step {
             } => format!("making {joining} a voter in place of {leaving}"),
             Self::RemoveVoter { pod, .. } => format!("removing {pod} from the voters"),
             Self::ChangeMember { change, name, .. } => change.text(name),
+            Self::ChangeClientAddresses { are_listed, .. } => match are_listed {
+                true => "adding client addresses to the member lines, because a server needs them",
+                false => "removing the client addresses from the member lines, so that clients keep their connect strings",
+            }
+            .to_owned(),
             Self::TransferLeadership { name, .. } => {
                 format!("transferring the leadership to {name}")
             }

@@ -77,3 +77,37 @@ async fn operator_upgrade_restarts_the_pods_of_one_ensemble_at_a_time() {
     assert_eq!(condition(&world, "Ready")[0], "True");
     assert_eq!(world.zab().journal.violation, None);
 }
+
+/// Returns, for each member line, whether it lists a client address.
+fn client_addresses(world: &World) -> Vec<bool> {
+    let config = world.zab().config();
+    config.server_lines().map(|l| l.has_client_port()).collect()
+}
+
+#[tokio::test]
+async fn member_lines_list_client_addresses_only_while_a_server_needs_them() {
+    let world = made().await;
+    assert_eq!(client_addresses(&world), [false; 3]);
+    let earlier = "registry.example/quorate:0";
+    world.cluster().earlier_images.insert(earlier.to_owned());
+    let running = operator(&world, "quorate-operator", BEFORE).await;
+    for (image, voters, are_listed) in [
+        (earlier, 3, true),
+        (earlier, 5, true),
+        (BEFORE, 3, false),
+        (BEFORE, 5, false),
+    ] {
+        world.cluster().store.change("zkensembles", NAME, |object| {
+            object["spec"]["image"] = json!(image);
+            object["spec"]["voters"]["replicas"] = json!(voters);
+        });
+        for _ in 0..2 * ROUNDS {
+            work(&world, &[&running], 1).await;
+            let forms = client_addresses(&world);
+            assert!(forms.iter().all(|form| *form == forms[0]), "{forms:?}");
+        }
+        assert_eq!(client_addresses(&world), vec![are_listed; voters]);
+        assert_eq!(condition(&world, "Ready")[0], "True");
+    }
+    assert_eq!(world.zab().journal.violation, None);
+}

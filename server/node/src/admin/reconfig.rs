@@ -1,6 +1,6 @@
 //! `POST /v1/reconfig`: changes the ensemble's membership through an in-process client of this server.
 //!
-//! This is ZooKeeper's incremental `reconfig` operation, optionally conditional on the config version, for
+//! This is ZooKeeper's `reconfig` operation, optionally conditional on the config version, for
 //! administrators and tools that have no ZooKeeper client.
 
 use std::sync::Arc;
@@ -90,8 +90,12 @@ fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
                         [\"server.4=host:2888:3888:participant;2181\"], \"leaving\": [2]}";
     let asked: MembershipChange =
         serde_json::from_slice(body).map_err(|e| format!("{e}; {FORM}"))?;
-    if asked.joining.is_empty() && asked.leaving.is_empty() {
+    let is_incremental = !asked.joining.is_empty() || !asked.leaving.is_empty();
+    if !is_incremental && asked.members.is_empty() {
         return Err(format!("joining and leaving are both empty; {FORM}"));
+    }
+    if is_incremental && !asked.members.is_empty() {
+        return Err("members replaces all members; omit joining and leaving".into());
     }
     let from_config = match &asked.from_version {
         None => -1,
@@ -103,7 +107,16 @@ fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
         })?,
     };
     for line in &asked.joining {
-        check_line(line)?;
+        let spec = parse_line(line).map_err(|why| format!("joining: {line:?}: {why}"))?;
+        // Apache ZooKeeper requires this too.
+        if spec.client.is_none() {
+            return Err(format!(
+                "joining: {line:?}: the client port is missing; add for example ;0.0.0.0:2181"
+            ));
+        }
+    }
+    for line in &asked.members {
+        parse_line(line).map_err(|why| format!("members: {line:?}: {why}"))?;
     }
     if let Some(sid) = asked.leaving.iter().find(|sid| !Sid(**sid).is_usable()) {
         return Err(format!("leaving: {sid} is not a server id"));
@@ -113,7 +126,7 @@ fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
     Ok(ReconfigRequest {
         joining: list(asked.joining),
         leaving: list(leaving),
-        new_members: None,
+        new_members: list(asked.members),
         from_config,
     })
 }
@@ -123,29 +136,24 @@ fn version(hex: &str) -> Option<i64> {
     (version >= 0 && !hex.starts_with('+')).then_some(version)
 }
 
-/// Validates one `server.N=..` line. As in Apache ZooKeeper, a joining member must have a client port.
-fn check_line(line: &str) -> Result<(), String> {
-    let bad = |why: String| Err(format!("joining: {line:?}: {why}"));
+/// Parses one `server.N=..` line.
+fn parse_line(line: &str) -> Result<ServerSpec, String> {
     let parts = line.split_once('=');
     let parts = parts.and_then(|(key, value)| Some((key.strip_prefix("server.")?, value)));
     let Some((id, value)) = parts else {
-        return bad(
+        return Err(
             "it does not have the form server.N=host:quorumPort:electionPort[:role];clientPort"
                 .into(),
         );
     };
     if !id.parse().is_ok_and(|id| Sid(id).is_usable()) {
-        return bad(format!("{id:?} is not a server id"));
+        return Err(format!("{id:?} is not a server id"));
     }
-    // The lines are later joined with commas, so a comma here would inject another server line.
-    if value.contains([',', '=']) {
-        return bad("write one server per entry".into());
+    // The lines are later joined with commas, so a comma or a line break here would inject another server line.
+    if value.contains([',', '=', '\n', '\r']) {
+        return Err("write one server per entry".into());
     }
-    match ServerSpec::parse(value) {
-        Ok(spec) if spec.client.is_some() => Ok(()),
-        Ok(_) => bad("the client port is missing; add for example ;0.0.0.0:2181".into()),
-        Err(e) => bad(e.to_string()),
-    }
+    ServerSpec::parse(value).map_err(|e| e.to_string())
 }
 
 /// Formats the ZooKeeper error code of a failed reconfiguration as its name plus a suggested remedy.
@@ -209,6 +217,14 @@ mod tests {
     }
 
     #[test]
+    fn complete_list_of_members_needs_no_client_ports() {
+        let request = parse(br#"{"members": ["server.1=a:1:2", "server.2=b:1:2;3"]}"#).unwrap();
+        let members = "server.1=a:1:2,server.2=b:1:2;3";
+        assert_eq!(request.new_members.as_deref(), Some(members));
+        assert_eq!((request.joining, request.leaving), (None, None));
+    }
+
+    #[test]
     fn invalid_body_is_rejected_with_cause() {
         for (body, part) in [
             ("", "EOF"),
@@ -223,6 +239,8 @@ mod tests {
             (r#"{"leaving": [1], "fromVersion": "x"}"#, "hexadecimal"),
             (r#"{"joining": ["server.1=a:1:2"]}"#, "client port"),
             (r#"{"joining": ["server.x=a:1:2;3"]}"#, "not a server id"),
+            (r#"{"members": ["server.1=a:1:2"], "leaving": [2]}"#, "omit"),
+            (r#"{"members": ["server.1=a:1:2\nweight.1 2"]}"#, "one server"),
             (r#"{"joining": ["version=3"]}"#, "server.N"),
             (
                 r#"{"joining": ["server.1=a:1:2;3,server.2=b:1:2;3"]}"#,

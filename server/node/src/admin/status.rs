@@ -104,6 +104,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         capacity: Some(capacity_page(&s.capacity, set_aside_bytes)),
         config,
         settings: settings_page(&admin.context.active_settings()),
+        configured_client_port: admin.context.active_settings().settings.client_port,
         disk_lag_txns: s.disk_lag.txns,
         disk_lag_ms: s.disk_lag.ms(now),
         learners: if leads {

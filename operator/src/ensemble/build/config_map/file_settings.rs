@@ -16,7 +16,8 @@ const HEADER: &str = "# Written by the Quorate operator; changes here are undone
 const REVISION_KEY: &str = "quorate.settings.revision";
 
 /// Prefixes of the keys that `member_section` writes.
-const MEMBER_PREFIXES: [&str; 5] = [
+const MEMBER_PREFIXES: [&str; 6] = [
+    "clientPort",
     "server.",
     "quorate.members.version",
     "quorate.migration.",

@@ -192,7 +192,14 @@ impl Zab {
         if Some(before.version.to_string()) != change.from_version {
             return Err("BadVersion".to_owned());
         }
-        let lines = before.lines.iter().chain(&change.joining);
+        if !change.joining.iter().all(|line| line.contains(';')) {
+            return Err("the client port is missing".to_owned());
+        }
+        let kept = match change.members.is_empty() {
+            true => &before.lines,
+            false => &change.members,
+        };
+        let lines = kept.iter().chain(&change.joining);
         let mut lines: BTreeMap<u8, String> = lines
             .map(|line| (ServerLine::parse(line).unwrap().id, line.clone()))
             .collect();

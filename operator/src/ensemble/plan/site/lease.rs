@@ -16,6 +16,7 @@ use quorate_crd::SITE_ID_COUNT;
 use super::SiteView;
 use crate::ensemble::observe::ServerPod;
 use crate::ensemble::plan::health::follows_leader;
+use crate::ensemble::plan::member_lines::all_have_client_port;
 use crate::ensemble::plan::peer_tls::completed_phases;
 use crate::ensemble::plan::quorum::{all_reports, is_unsigned, learner_of, report_of};
 use crate::ensemble::plan::vote_policy::wants_votes;
@@ -164,6 +165,7 @@ impl SiteView<'_> {
             let mut record = ensemble.site_record(replicas);
             record.votes = wants_votes(ensemble, self.quorum);
             record.peer_tls_phases = completed_phases(ensemble, self.observed);
+            record.has_client_port = all_have_client_port(self.observed);
             registry.sites.insert(name.clone(), record);
         }
         for site in self
@@ -253,7 +255,8 @@ impl SiteView<'_> {
             Step::AddVoter { from, .. }
             | Step::ReplaceVoter { from, .. }
             | Step::RemoveVoter { from, .. }
-            | Step::ChangeMember { from, .. } => {
+            | Step::ChangeMember { from, .. }
+            | Step::ChangeClientAddresses { from, .. } => {
                 let (_, leaving) = step.moved_votes();
                 match self.active_lease().zip(self.absent(leaving)) {
                     // The holder may be lost, and dropping an absent voter cannot hurt its step. Its lease stays, in

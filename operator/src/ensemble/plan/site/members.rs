@@ -132,6 +132,7 @@ impl SiteView<'_> {
             misaddressed,
             ..VoteMove::default()
         };
+        let lists_client = self.quorum.members.line_of(id)?.has_client_port();
         let step = || {
             if *rollout != Rollout::Done {
                 return Err(Wait::RolloutDone);
@@ -140,7 +141,7 @@ impl SiteView<'_> {
             self.change(
                 id,
                 MemberChange::Readdress,
-                Some(server_line(self.ensemble, id)),
+                Some(server_line(self.ensemble, id, lists_client)),
             )
         };
         Some(Wanted {
