@@ -142,7 +142,7 @@ pub struct ZkEnsembleStatus {
     /// State of the backup. Unset if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
-    /// The connect string for applications in the cluster. Its three addresses lead to different nodes, so that sessions
+    /// The connect string for applications in the cluster. Its addresses lead to different nodes, so that sessions
     /// survive the loss of one, and prefer the servers in the client's zone. Unset if there is no plaintext port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect_string: Option<String>,
@@ -288,6 +288,9 @@ pub struct ObserverZoneStatus {
     pub current: i32,
     /// Number of observers in this zone that are serving clients.
     pub ready: i32,
+    /// Why the connect string leads clients of this zone to other zones. Unset if they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote_clients: Option<String>,
 }
 
 /// The addresses at which clients can connect through one Service.

@@ -1,14 +1,18 @@
 //! Decides which servers are behind which client address, and builds the connect strings. Does no I/O.
 //!
 //! The pods of a dead node stay endpoints for most of a minute, and one attempt to connect to them can use up a
-//! session. So the connect string has three addresses, and all servers of a node are behind the same one: a client's
+//! session. So the connect string has several addresses, and all servers of a node are behind the same one: a client's
 //! next address then leads to another node. The addresses are Services and not pods, because some clients resolve a name
 //! only once, and because pods come and go with scaling.
+//!
+//! A client stays in its zone only if each address has a server there, which takes a node for each. So an ensemble that
+//! can have two servers in a zone uses two addresses. Three voters use three, which spreads the clients evenly. An unused
+//! address keeps its Service, which refuses connections at once, so that an earlier connect string keeps working.
 //!
 //! A pod starts with the labels of all addresses, so that it gets clients while no operator runs. The operator leaves it
 //! one. A node keeps its address, because its clients would otherwise try it again under the new one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::build::{ADDRESS_LABELS, ConnectStrings, SECURE_CLIENT, client_ports};
 use super::certificates::{SecretState, covers};
@@ -17,17 +21,28 @@ use super::plan::Step;
 use super::validate::ValidatedEnsemble;
 use super::validate::observers::ObserverGroup;
 
+/// Returns the number of addresses in use. It follows the spec and not the pods, so autoscaling does not change it.
+fn address_count(ensemble: &ValidatedEnsemble) -> usize {
+    let has_one_each = usize::from(ensemble.replicas) <= ADDRESS_LABELS.len();
+    match has_one_each && ensemble.observers.groups.is_empty() {
+        true => ADDRESS_LABELS.len(),
+        false => 2,
+    }
+}
+
 /// A node that runs servers.
 struct Node<'a> {
     name: &'a str,
     zone: Option<&'a str>,
-    has_observer: bool,
     address: Option<usize>,
 }
 
 /// Returns the pods whose labels must change, with their addresses.
-pub(super) fn relabelled(observed: &Observed) -> BTreeMap<&str, Addresses> {
-    let nodes = assign(nodes(observed));
+pub(super) fn relabelled<'a>(
+    ensemble: &ValidatedEnsemble,
+    observed: &'a Observed,
+) -> BTreeMap<&'a str, Addresses> {
+    let nodes = assign(nodes(observed), address_count(ensemble));
     let addresses_of = |name: &str| -> Addresses {
         match &nodes[..] {
             // No other node could take over, and an address without servers would delay clients.
@@ -46,23 +61,18 @@ pub(super) fn relabelled(observed: &Observed) -> BTreeMap<&str, Addresses> {
 
 /// Lists the nodes, each with the address of its oldest pod that has exactly one.
 fn nodes(observed: &Observed) -> Vec<Node<'_>> {
-    let mut pods: Vec<(u8, &ServerPod)> = observed.servers().collect();
-    pods.sort_by_key(|(_, pod)| pod.created);
+    let mut pods: Vec<&ServerPod> = observed.servers().map(|(_, pod)| pod).collect();
+    pods.sort_by_key(|pod| pod.created);
     let mut nodes: Vec<Node<'_>> = Vec::new();
-    for (id, pod) in pods {
+    for pod in pods {
         let Some(name) = &pod.node else { continue };
-        let has_observer = !observed.voters.contains_key(&id);
         let address = pod.addresses.first().copied();
         let address = address.filter(|_| pod.addresses.len() == 1);
         match nodes.iter_mut().find(|node| node.name == name) {
-            Some(node) => {
-                node.has_observer |= has_observer;
-                node.address = node.address.or(address);
-            }
+            Some(node) => node.address = node.address.or(address),
             None => nodes.push(Node {
                 name,
                 zone: pod.zone.as_deref(),
-                has_observer,
                 address,
             }),
         }
@@ -70,25 +80,53 @@ fn nodes(observed: &Observed) -> Vec<Node<'_>> {
     nodes
 }
 
-/// Gives each node an address. The observers of a zone get different ones, so that all addresses lead into that zone.
-/// The voters of a zone get the same one if possible, so that the loss of the zone affects only that address.
-fn assign(mut nodes: Vec<Node<'_>>) -> Vec<Node<'_>> {
-    // If only one address is left in use, for example after a scale-down, clients have no alternative.
-    let first = nodes.first().and_then(|node| node.address);
-    if nodes.iter().all(|node| node.address == first) {
-        (nodes.iter_mut().skip(1)).for_each(|node| node.address = None);
+/// Gives each node one of `count` addresses: the one with the fewest nodes in its zone, and then overall.
+fn assign(mut nodes: Vec<Node<'_>>, count: usize) -> Vec<Node<'_>> {
+    for node in &mut nodes {
+        node.address.take_if(|address| *address >= count);
     }
+    // After a scale-down, all nodes of a zone or of the ensemble can be left with the same address.
+    let zones: BTreeSet<Option<&str>> = nodes.iter().map(|node| node.zone).collect();
+    for zone in zones {
+        release_one_if_uniform(nodes.iter_mut().filter(|node| node.zone == zone).collect());
+    }
+    release_one_if_uniform(nodes.iter_mut().collect());
     let mut done: Vec<Node<'_>> = nodes.extract_if(.., |n| n.address.is_some()).collect();
     for node in nodes {
         let cost = |address: &usize| {
             let sharing = || done.iter().filter(|other| other.address == Some(*address));
-            let unwanted = |other: &&Node<'_>| (other.zone == node.zone) == node.has_observer;
-            (sharing().filter(unwanted).count(), sharing().count())
+            let in_zone = sharing().filter(|other| other.zone == node.zone);
+            (in_zone.count(), sharing().count())
         };
-        let address = (0..ADDRESS_LABELS.len()).min_by_key(cost);
+        let address = (0..count).min_by_key(cost);
         done.push(Node { address, ..node });
     }
     done
+}
+
+/// Takes the address from the newest of several `nodes`, if they all have the same one.
+fn release_one_if_uniform(mut nodes: Vec<&mut Node<'_>>) {
+    if let [others @ .., newest] = &mut nodes[..]
+        && !others.is_empty()
+        && others.iter().all(|other| other.address == newest.address)
+    {
+        newest.address = None;
+    }
+}
+
+/// Explains why the connect string leads clients out of `zone`, if it does.
+pub(super) fn remote_clients(observed: &Observed, zone: &str) -> Option<String> {
+    let nodes = nodes(observed);
+    let in_zone = Vec::from_iter(nodes.iter().filter(|node| node.zone == Some(zone)));
+    let effect = match in_zone[..] {
+        _ if in_zone.len() == nodes.len() => return None,
+        [] => "no server runs in this zone, so all of its clients connect to other zones",
+        [_] => "this zone's servers are on one node, so half of its clients connect to other zones",
+        _ => return None,
+    };
+    Some(format!(
+        "{effect}; to keep them, run servers on two of its nodes, for example with minReplicas: 2"
+    ))
 }
 
 /// Whether the zone has a ready observer that neither a scale-down nor `step` is about to stop. Otherwise its Service
@@ -110,7 +148,8 @@ pub(super) fn connect_strings(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Option<ConnectStrings> {
-    let services = ensemble.address_names();
+    let mut services = ensemble.address_names();
+    services.truncate(address_count(ensemble));
     if !(services.iter()).all(|name| observed.services.contains_key(name)) {
         return None;
     }

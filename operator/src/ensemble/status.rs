@@ -101,6 +101,8 @@ fn count_observers(
         let servers = found.iter().flat_map(|found| found.pods.values());
         let ready = servers.filter(|pod| member_state(Some(pod)) == MemberState::Serving);
         zone.ready = count_to_i32(ready.count());
+        zone.remote_clients =
+            group.and_then(|_| super::routing::remote_clients(observed, &zone.name));
     }
     counts.replicas = counts.zones.iter().map(|zone| zone.current).sum();
     counts.ready_replicas = counts.zones.iter().map(|zone| zone.ready).sum();

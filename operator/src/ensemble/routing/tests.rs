@@ -7,7 +7,7 @@ use quorate_crd::ClientTlsMode;
 use super::*;
 use crate::ensemble::observe::{Exposure, ObserverPods};
 use crate::ensemble::plan::RestartReason;
-use crate::fixtures::{certificates, healthy, seconds_ago, valid_with_observers, valid_with_tls};
+use crate::fixtures::{certificates, healthy, seconds_ago, valid, valid_with_observers, valid_with_tls};
 use crate::seeded_rng::SeededRng;
 
 /// Adds a new pod on `node`, whose first letter is its zone. Ids from 32 on are observers.
@@ -33,12 +33,12 @@ fn pods_of(observed: &mut Observed, id: u8) -> &mut BTreeMap<u8, ServerPod> {
 }
 
 /// Applies the labels, and returns the addresses of each node.
-fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
-    for (pod, addresses) in relabelled(&observed.clone()) {
+fn settle(ensemble: &ValidatedEnsemble, observed: &mut Observed) -> BTreeMap<String, Addresses> {
+    for (pod, addresses) in relabelled(ensemble, &observed.clone()) {
         let id = pod.parse().unwrap();
         pods_of(observed, id).get_mut(&id).unwrap().addresses = addresses;
     }
-    assert_eq!(relabelled(observed), BTreeMap::new());
+    assert_eq!(relabelled(ensemble, observed), BTreeMap::new());
     let mut nodes = BTreeMap::<String, Addresses>::new();
     for (_, pod) in observed.servers() {
         nodes
@@ -55,7 +55,11 @@ fn placed(pods: &[(u8, &str)]) -> Vec<Vec<usize>> {
     for (id, node) in pods {
         start(&mut observed, *id, node);
     }
-    settle(&mut observed)
+    let ensemble = match pods.len() {
+        3 => valid(3),
+        _ => valid_with_observers(3),
+    };
+    settle(&ensemble, &mut observed)
         .into_values()
         .map(Vec::from_iter)
         .collect()
@@ -69,16 +73,41 @@ fn single_node_is_behind_all_addresses_and_three_nodes_behind_one_each() {
 }
 
 #[test]
-fn voters_of_a_zone_share_an_address_and_its_observers_take_the_others() {
+fn two_nodes_of_a_zone_are_behind_both_addresses_of_a_larger_ensemble() {
     let voters = [(1, "a1"), (2, "b1"), (3, "c1")];
     let five = [&voters[..], &[(4, "b2"), (5, "c2")]].concat();
-    assert_eq!(placed(&five), [[0], [1], [1], [2], [2]]);
-    let observers = [&voters[..], &[(32, "a2"), (33, "a3"), (34, "b1")]].concat();
-    assert_eq!(placed(&observers), [[0], [1], [2], [1], [2]]);
+    assert_eq!(placed(&five), [[0], [1], [0], [0], [1]]);
+    let observers = [&voters[..], &[(32, "a2"), (33, "b1")]].concat();
+    assert_eq!(placed(&observers), [[0], [1], [1], [0]]);
 }
 
 #[test]
-fn any_node_can_fail_and_keeps_its_address_while_pods_come_and_go() {
+fn status_names_the_zones_whose_clients_leave() {
+    let mut observed = Observed::default();
+    start(&mut observed, 1, "a1");
+    assert_eq!(remote_clients(&observed, "a"), None, "there is no other zone");
+    for (id, node) in [(2, "b1"), (32, "a2"), (33, "b1")] {
+        start(&mut observed, id, node);
+    }
+    assert_eq!(remote_clients(&observed, "a"), None);
+    assert!(remote_clients(&observed, "b").unwrap().contains("one node"));
+    assert!(remote_clients(&observed, "c").unwrap().contains("no server"));
+}
+
+#[test]
+fn connect_string_has_two_addresses_with_observers_or_more_than_three_voters() {
+    for (ensemble, count) in [(valid(3), 3), (valid(5), 2), (valid_with_observers(0), 2)] {
+        let mut observed = healthy(&ensemble, 1);
+        let services = ensemble.address_names().into_iter();
+        observed.services = services.map(|name| (name, Exposure::default())).collect();
+        let string = connect_strings(&ensemble, &observed).unwrap().plain.unwrap();
+        assert_eq!(string.split(',').count(), count);
+    }
+}
+
+#[test]
+fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
+    let ensemble = valid_with_observers(3);
     for seed in 0..50 {
         let (mut dice, mut observed) = (SeededRng::new(seed), Observed::default());
         let mut before = BTreeMap::<String, Addresses>::new();
@@ -88,10 +117,10 @@ fn any_node_can_fail_and_keeps_its_address_while_pods_come_and_go() {
                 start(
                     &mut observed,
                     id,
-                    dice.of(&["a1", "a2", "b1", "b2", "c1"]).unwrap(),
+                    dice.of(&["a1", "a2", "b1", "b2", "b3", "c1"]).unwrap(),
                 );
             }
-            let nodes = settle(&mut observed);
+            let nodes = settle(&ensemble, &mut observed);
             let used: BTreeSet<&Addresses> = nodes.values().collect();
             if nodes.len() > 1 {
                 assert!(
@@ -99,8 +128,17 @@ fn any_node_can_fail_and_keeps_its_address_while_pods_come_and_go() {
                     "{seed}: {nodes:?}"
                 );
             }
+            // A node moves only if its zone or the ensemble would otherwise have a single address.
             before.retain(|name, _| nodes.contains_key(name));
-            if before.values().collect::<BTreeSet<_>>().len() > 1 {
+            let is_uniform = |nodes: &BTreeMap<String, Addresses>, zone: &str| {
+                let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));
+                let addresses = Vec::from_iter(of_zone.map(|(_, addresses)| addresses));
+                addresses.len() > 1 && addresses.iter().all(|one| *one == addresses[0])
+            };
+            let zones = ["", "a", "b", "c"];
+            let is_local = zones.iter().all(|zone| !is_uniform(&nodes, zone));
+            assert!(is_local, "{seed}: {nodes:?}");
+            if before.len() > 1 && zones.iter().all(|zone| !is_uniform(&before, zone)) {
                 assert!(
                     before.iter().all(|(name, old)| nodes[name] == *old),
                     "{seed}: {nodes:?}"

@@ -98,10 +98,9 @@ impl BindingInputs<'_> {
             .next()
             .and_then(|address| address.rsplit_once(':'));
         let (host, port) = first.unwrap_or_default();
-        // The ensemble's connect strings replace a single address, except that of a listener.
-        let listener = format!("{}-listener-", self.ensemble.name_any());
+        // The ensemble's connect strings replace the single address of the default Service.
         let status = self.ensemble.status.as_ref();
-        let status = status.filter(|_| !service.starts_with(&listener));
+        let status = status.filter(|_| spec.service.is_none());
         let tls = tls.map(|one| {
             status
                 .and_then(|s| s.tls_connect_string.as_ref())

@@ -172,7 +172,7 @@ fn secret_has_the_service_binding_entries_and_no_private_key() {
 }
 
 #[test]
-fn secret_has_the_connect_strings_of_the_ensemble_unless_it_names_a_listener() {
+fn secret_has_the_connect_strings_of_the_ensemble_unless_it_names_a_service() {
     let mut object = ensemble_with(Value::Null);
     let status = object.status.as_mut().unwrap();
     status.connect_string = Some("a:2181,b:2181".to_owned());
@@ -189,6 +189,9 @@ fn secret_has_the_connect_strings_of_the_ensemble_unless_it_names_a_listener() {
         entry(&binding, "connect-string"),
         Some("[::1]:2281,lb:2281/solr")
     );
+    solr.spec.service = Some("demo-client".to_owned());
+    let binding = decide_in(&object, &solr, 1, None).unwrap();
+    assert_eq!(entry(&binding, "connect-string"), Some("zk:2181/solr"));
 }
 
 #[test]

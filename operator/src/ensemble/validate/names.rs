@@ -7,7 +7,7 @@ use super::ValidatedEnsemble;
 use super::observers::ObserverGroup;
 use super::tls::CertificateSource;
 
-/// Number of addresses in the connect string.
+/// Number of Services for the connect string.
 pub(in crate::ensemble) const ADDRESS_COUNT: usize = 3;
 
 /// Name of the container that runs the server.
