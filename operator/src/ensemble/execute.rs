@@ -39,6 +39,8 @@ pub(super) struct Outcome {
     /// Objects that the API server rejected. The cause, such as a full quota, can disappear without a watch event, so
     /// the operator has to poll.
     pub(super) rejections: Vec<Rejection>,
+    /// Rejected objects that are only a convenience. They hold nothing back.
+    pub(super) omitted: Vec<Rejection>,
     /// The ensemble whose rollout must finish before this ensemble may restart a pod.
     pub(super) waiting_for: Option<PermitHolder>,
     /// Whether the first restart of a rollout has to wait, so that the voters' StatefulSet keeps its proven template.

@@ -216,7 +216,10 @@ pub async fn cluster<M: Members>(
         running_sets: sets::running(ensemble, &sets),
         old,
         certificates,
-        services: services.iter().filter_map(Exposure::from_service).collect(),
+        services: (services.iter())
+            .filter(|service| !found.foreign.contains(&format!("Service {}", service.name_any())))
+            .filter_map(Exposure::from_service)
+            .collect(),
         to_prune,
         versions: found.versions,
         foreign: found.foreign,

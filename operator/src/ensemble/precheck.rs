@@ -78,10 +78,12 @@ pub(super) fn check(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Verdict {
-    if !observed.foreign.is_empty() {
+    let foreign = observed.foreign.iter().map(String::as_str);
+    let needed = Vec::from_iter(foreign.filter(|object| !ensemble.is_convenience(object)));
+    if !needed.is_empty() {
         let message = format!(
             "{} exists and has another owner, or lacks the labels {}; rename that object, or give the ensemble another name",
-            observed.foreign.join(", "),
+            needed.join(", "),
             ensemble_selector(&ensemble.name)
         );
         return Verdict::Blocked(Blocked::new(Reason::NameTaken, message, requeue::INVALID));

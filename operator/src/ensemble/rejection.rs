@@ -106,6 +106,17 @@ impl Rejection {
         }
     }
 
+    /// Reports that an object of another owner has the name.
+    pub(super) fn name_taken(kind: &str, name: String) -> Self {
+        Self {
+            message: format!("{kind} {name} has another owner; rename that object to get ours"),
+            kind: kind.to_owned(),
+            name,
+            reason: Reason::NameTaken,
+            field: None,
+        }
+    }
+
     /// Whether servers need the rejected object to start.
     fn blocks_servers(&self) -> bool {
         match self.kind.as_str() {
@@ -204,6 +215,19 @@ fn api_message(status: &Status) -> String {
         words.push('…');
     }
     words
+}
+
+/// Reports objects that the ensemble does without, as a notice in `Degraded`. A fault takes precedence.
+pub(super) fn add_notice(omitted: &[Rejection], conditions: &mut [Condition]) {
+    let kind = condition_type::DEGRADED;
+    let is_sound = |c: &&mut Condition| c.kind == kind && c.status == ConditionStatus::False;
+    if let Some((first, degraded)) = omitted.first().zip(conditions.iter_mut().find(is_sound)) {
+        let message = format!(
+            "{}. Meanwhile, clients can use status.connectString if it is set, or else status.endpoints",
+            first.message
+        );
+        *degraded = Condition::new(kind, ConditionStatus::False, first.reason, message);
+    }
 }
 
 /// Reports rejected objects in the conditions. An existing fault message is kept, after the rejections.

@@ -40,6 +40,7 @@ pub(super) async fn outcome<M: Members>(
     if let Some(risk) = plan.restart_risk.take().filter(|_| outcome.step_attempted) {
         add_restart_risk(risk, &mut plan.conditions);
     }
+    rejection::add_notice(&outcome.omitted, &mut plan.conditions);
     rejection::update_conditions(&outcome.rejections, &mut plan.conditions);
     if outcome.is_postponed {
         plan.requeue_after = requeue::REJECTED;

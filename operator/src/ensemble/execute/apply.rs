@@ -63,6 +63,9 @@ pub(super) async fn apply_and_prune<M: Members>(
         outcome,
     };
     Box::pin(objects(to, wanted, &export_resource(ensemble))).await?;
+    let is_convenience =
+        |r: &mut Rejection| ensemble.is_convenience(&format!("{} {}", r.kind, r.name));
+    outcome.omitted = outcome.rejections.extract_if(.., is_convenience).collect();
     outcome
         .rejections
         .extend(rejections.into_iter().chain(unlabelled));
@@ -355,7 +358,12 @@ impl Applier<'_> {
         K: Resource + Clone + Debug + Serialize + DeserializeOwned,
     {
         let name = object.name_any();
-        let seen = self.seen.versions.get(&format!("{kind} {name}"));
+        let what = format!("{kind} {name}");
+        if self.seen.foreign.contains(&what) {
+            (self.outcome.rejections).push(Rejection::name_taken(kind, name));
+            return Ok(());
+        }
+        let seen = self.seen.versions.get(&what);
         let fingerprint = fingerprint_of(&object);
         let key = format!("{kind} {}/{name}", self.namespace);
         if self.cache.is_up_to_date(&key, &fingerprint, seen) {

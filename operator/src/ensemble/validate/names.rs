@@ -155,6 +155,15 @@ impl ValidatedEnsemble {
         format!("{}-connect", self.name)
     }
 
+    /// Whether the object "Kind name" only helps clients to connect. The ensemble is managed without it.
+    pub fn is_convenience(&self, object: &str) -> bool {
+        match object.split_once(' ') {
+            Some(("ConfigMap", name)) => name == self.connect_name(),
+            Some(("Service", name)) => self.address_names().iter().any(|own| own == name),
+            _ => false,
+        }
+    }
+
     /// Name of the Service of a listener.
     pub fn listener_name(&self, listener: &Listener) -> String {
         format!("{}-listener-{}", self.name, listener.name)
