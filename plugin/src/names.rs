@@ -1,6 +1,6 @@
 //! Parses the names of an ensemble's pods into server ids and observer zones. Does no I/O.
 
-use quorate_crd::ZkEnsemble;
+use quorate_crd::{ZkEnsemble, observer_set_name};
 
 /// Recognizes the names of one ensemble's pods and StatefulSets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,9 +52,9 @@ impl PodNameParser {
                 zone: None,
             });
         }
-        let rest = rest.strip_prefix("-observer-")?;
         self.zones.iter().find_map(|(zone, base)| {
-            let tail = rest.strip_prefix(zone.as_str())?.strip_prefix('-')?;
+            let set = observer_set_name(&self.ensemble, zone);
+            let tail = pod.strip_prefix(set.as_str())?.strip_prefix('-')?;
             let ordinal = ordinal(tail)?;
             Some(ParsedPodName {
                 id: base.and_then(|base| base.checked_add(ordinal)),

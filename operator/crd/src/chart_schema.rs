@@ -18,6 +18,8 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
         let without_site = json!({ "properties": { "voters": odd } });
         let has_site =
             json!({ "required": ["site"], "properties": { "site": { "type": "object" } } });
+        let has_zones = json!({ "properties": { "observers": { "required": ["zones"] } } });
+        spec.insert("allOf".to_owned(), json!([has_zones]));
         spec.insert("if".to_owned(), has_site);
         spec.insert("else".to_owned(), without_site);
     }

@@ -121,6 +121,7 @@ pub use migration::{
 };
 pub use network::NetworkAccess;
 pub use observers::{
+    observer_set_name,
     Ephemeral, OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverStorage, ObserverZone, Observers,
 };
 pub use reason::{Reason, reason_reference};

@@ -6,7 +6,7 @@ use kube::{KubeSchema, ResourceExt};
 use serde::{Deserialize, Serialize};
 
 use super::listeners::{Listener, ListenerServers};
-use super::observers::Observers;
+use super::observers::{Observers, observer_set_name};
 use super::status::{ZkEnsembleStatus, condition_type};
 
 /// Label with the role of a server's pod: `voter`, `observer` or `backup`.
@@ -61,25 +61,25 @@ impl Rebalance {
         listeners: &[Listener],
         observers: Option<&Observers>,
     ) -> Option<Vec<Pool>> {
-        let pool = |suffix: String, servers, zone| Pool {
+        let pool = |suffix: String, servers| Pool {
             service: format!("{name}-{suffix}"),
             servers,
-            zone,
+            zone: None,
         };
         if let Some(wanted) = &self.listener {
             let listener = listeners.iter().find(|listener| listener.name == *wanted)?;
             return Some(vec![pool(
                 format!("listener-{wanted}"),
                 listener.servers,
-                None,
             )]);
         }
         let zones = observers.into_iter().flat_map(|observers| &observers.zones);
-        let zones = zones.map(|zone| {
-            let suffix = format!("observer-{}", zone.name);
-            pool(suffix, ListenerServers::Observers, Some(zone.name.clone()))
+        let zones = zones.map(|zone| Pool {
+            service: observer_set_name(name, &zone.name),
+            servers: ListenerServers::Observers,
+            zone: Some(zone.name.clone()),
         });
-        let voters = pool("client".to_owned(), ListenerServers::Voters, None);
+        let voters = pool("client".to_owned(), ListenerServers::Voters);
         Some([voters].into_iter().chain(zones).collect())
     }
 }

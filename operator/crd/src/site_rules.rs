@@ -51,7 +51,7 @@ pub(super) fn observer_ids() -> Rule {
     let first = "(has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32)";
     let end = format!("{first} + 32 * size(self.spec.observers.zones)");
     Rule::new(format!(
-        "!has(self.spec.site) || !has(self.spec.observers) || ({end} <= 256 && \
+        "!has(self.spec.site) || !has(self.spec.observers) || !has(self.spec.observers.zones) || ({end} <= 256 && \
          (self.spec.site.firstId + 7 < {first} || self.spec.site.firstId >= {end}))"
     ))
     .message(

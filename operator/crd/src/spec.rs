@@ -99,13 +99,6 @@ use super::updates::Updates;
          after it; choose a name like 'orders'"
     ),
     validation = Rule::new(
-        "!has(self.spec.observers) || self.spec.observers.zones.all(zone, \
-         size(zone.name) + size(self.metadata.name) <= 42)"
-    ).message(
-        "metadata.name and the name of each zone in observers.zones cannot be longer than 42 characters \
-         together, because the names of pods contain both; create the ensemble under a shorter name"
-    ),
-    validation = Rule::new(
         "!has(self.spec.tls) || !has(self.spec.tls.secretName) || \
          !(self.spec.tls.secretName in [self.metadata.name + '-tls', self.metadata.name + '-ca', \
          self.metadata.name + '-tls-issued'])"

@@ -213,14 +213,11 @@ fn invalid_observer_counts_zone_names_and_size_limits_are_rejected() {
     create(observers(0, vec![("eu-1a", 0)]), None);
     create(observers(32, vec![("eu-1a", 0)]), Some("add a zone"));
     create(observers(3, vec![("eu-1a", 2), ("eu-1b", 2)]), None);
-    create(
-        observers(3, vec![("EU_1a", 0)]),
-        Some("only a-z, 0-9 and '-'"),
-    );
-    let long = "z".repeat(39);
-    create(observers(3, vec![(&long, 0)]), Some("longer than 42"));
-    let fits = "z".repeat(38);
-    create(observers(3, vec![(&fits, 0)]), None);
+    for zone in ["UK-LONDON-1-AD-1", "rack_1.a", &"z".repeat(63)] {
+        create(observers(3, vec![(zone, 0)]), None);
+    }
+    create(observers(3, vec![("eu 1a", 0)]), Some("a label value"));
+    create(observers(3, Vec::new()), Some("set voters.replicas"));
     check_update(
         |object| object.spec.observers = observers(40, vec![("eu-1a", 0)]),
         Some("add a zone"),

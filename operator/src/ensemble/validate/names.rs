@@ -120,7 +120,7 @@ impl ValidatedEnsemble {
 
     /// Name of a zone's observer StatefulSet, and also of that zone's client Service.
     pub fn observer_set_name(&self, zone: &str) -> String {
-        format!("{}-observer-{zone}", self.name)
+        quorate_crd::observer_set_name(&self.name, zone)
     }
 
     /// Name of the pod of an observer.
