@@ -123,9 +123,13 @@ fn groups(
             None => return Err(InvalidSpec::ObserverZone(zone.name.clone())),
         }
     }
+    let limits = Vec::from_iter(spec.zones.iter().map(|zone| limit(&zone.name, recorded)));
+    let unlimited = vec![OBSERVERS_PER_ZONE_MAX; floors.len()];
     let counts = u8::try_from(spec.replicas)
         .ok()
-        .and_then(|total| spread(total, &floors))
+        .and_then(|total| {
+            spread(total, &floors, &limits).or_else(|| spread(total, &floors, &unlimited))
+        })
         .ok_or(InvalidSpec::ObserverReplicas(spec.replicas))?;
     let mut taken: Vec<ObserverZoneStatus> = recorded.to_vec();
     let mut groups = Vec::new();
@@ -142,16 +146,25 @@ fn groups(
     Ok(groups)
 }
 
+/// Returns the most observers that `zone` may get. One in which none is ready gets no more, because it may be down. It keeps
+/// those that it has, which show when it is back.
+fn limit(zone: &str, recorded: &[ObserverZoneStatus]) -> u8 {
+    let mut zones = recorded.iter();
+    let down = zones.find(|other| other.name == zone && other.desired > 0 && other.ready == 0);
+    let limit = down.and_then(|zone| u8::try_from(zone.desired).ok());
+    limit.map_or(OBSERVERS_PER_ZONE_MAX, |n| n.min(OBSERVERS_PER_ZONE_MAX))
+}
+
 /// Distributes `total` observers over the zones. Each gets its minimum from `floors`, even beyond `total`. The rest go one by one to the
-/// first zone with the fewest, so changing the total affects as few zones as possible. `None` if `total` does not fit.
-fn spread(total: u8, floors: &[u8]) -> Option<Vec<u8>> {
+/// first zone with the fewest that is below its limit, so changing the total affects as few zones as possible. `None` if `total`
+/// does not fit.
+fn spread(total: u8, floors: &[u8], limits: &[u8]) -> Option<Vec<u8>> {
     let mut counts = floors.to_vec();
     let floor = counts.iter().try_fold(0_u8, |sum, n| sum.checked_add(*n))?;
     for _ in 0..total.saturating_sub(floor) {
-        let fewest = counts.iter_mut().min_by_key(|count| **count)?;
-        if *fewest >= OBSERVERS_PER_ZONE_MAX {
-            return None;
-        }
+        let open = counts.iter_mut().zip(limits);
+        let open = open.filter(|(count, limit)| **count < **limit);
+        let (fewest, _) = open.min_by_key(|(count, _)| **count)?;
         *fewest += 1;
     }
     Some(counts)
@@ -191,6 +204,10 @@ mod tests {
     use super::*;
     use quorate_crd::ObserverZone;
 
+    fn spread(total: u8, floors: &[u8]) -> Option<Vec<u8>> {
+        super::spread(total, floors, &vec![OBSERVERS_PER_ZONE_MAX; floors.len()])
+    }
+
     fn observers(replicas: i32, zones: &[(&str, i32)]) -> Observers {
         let zone = |(name, min_replicas): &(&str, i32)| ObserverZone {
             name: (*name).to_owned(),
@@ -228,6 +245,26 @@ mod tests {
             (63, vec![0, 0], None),
         ] {
             assert_eq!(spread(total, &floors), expected, "{total} over {floors:?}");
+        }
+    }
+
+    #[test]
+    fn zone_without_a_ready_observer_gets_no_more_unless_no_zone_has_one() {
+        for (ready, total, expected) in [
+            ([1, 1], 4, [2, 2]),
+            ([0, 1], 4, [1, 3]),
+            ([0, 1], 2, [1, 1]),
+            ([0, 0], 4, [2, 2]),
+        ] {
+            let zone = |name, id_base, ready| ObserverZoneStatus {
+                desired: 1,
+                ready,
+                ..record(name, id_base, 1)
+            };
+            let recorded = [zone("a", 32, ready[0]), zone("b", 64, ready[1])];
+            let spec = observers(total, &[("a", 0), ("b", 0)]);
+            let groups = groups(Some(&spec), &recorded, &blocks(None)).unwrap();
+            assert!(groups.iter().map(|g| g.replicas).eq(expected), "{ready:?}");
         }
     }
 

@@ -211,7 +211,7 @@ impl ConditionInputs<'_> {
     fn scheduling_remedy(&self, server: &ServerPod) -> String {
         let mut voters = self.observed.voters.iter();
         let Some((id, _)) = voters.find(|(_, voter)| voter.pod == server.pod) else {
-            return "free resources on the nodes, or change observers.resources, observers.template".to_owned();
+            return "if its zone is down or has no nodes, remove it from observers.zones; otherwise free resources on the nodes, or change observers.resources, observers.template".to_owned();
         };
         if let Some(unbound) = classes::unbound(self.ensemble, self.observed, self.now) {
             return unbound.message;
