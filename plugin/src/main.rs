@@ -1,5 +1,6 @@
 //! Entry point of `kubectl-quorate`: parses the arguments and dispatches to the subcommand.
 
+use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -7,7 +8,7 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, blocked, bug_report, completion, drill, events, migrate, rebalance, recover, restart,
+    backup, blocked, bug_report, completion, drill, events, migrate, proxy, rebalance, recover, restart,
     restore, site, status, subtrees, tenants, transfer, zk,
 };
 
@@ -16,14 +17,30 @@ const FAILED: u8 = 1;
 
 fn main() -> ExitCode {
     quorate_nss::use_builtin_modules();
-    let answered = completion::answer_kubectl(std::env::args_os());
-    match answered.unwrap_or_else(|| run(&Arguments::parse())) {
+    let result = repair_environment().and_then(|()| {
+        let answered = completion::answer_kubectl(std::env::args_os());
+        answered.unwrap_or_else(|| run(&Arguments::parse()))
+    });
+    match result {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             anstream::eprintln!("{failure}");
             ExitCode::from(FAILED)
         }
     }
+}
+
+/// Executes this program again if `NO_PROXY` needs a repair. Safe Rust cannot change the environment in another way.
+fn repair_environment() -> Result<(), Failure> {
+    let repaired = proxy::repaired_variables(|name| std::env::var(name).ok());
+    if repaired.is_empty() {
+        return Ok(());
+    }
+    let failed = |error| Failure::System("cannot ignore the invalid entries of NO_PROXY", error);
+    let mut arguments = std::env::args_os();
+    let mut command = std::process::Command::new(std::env::current_exe().map_err(failed)?);
+    command.arg0(arguments.next().unwrap_or_default());
+    Err(failed(command.args(arguments).envs(repaired).exec()))
 }
 
 fn run(arguments: &Arguments) -> Result<u8, Failure> {

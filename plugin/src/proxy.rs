@@ -9,6 +9,34 @@ use kube::config::Kubeconfig;
 /// Environment variables that list the hosts to reach without a proxy.
 const NO_PROXY_VARIABLES: [&str; 2] = ["NO_PROXY", "no_proxy"];
 
+/// Returns the `NO_PROXY` variables that have entries which match no host, each without those entries. kubectl ignores
+/// such entries, but the Kubernetes client library refuses them.
+pub fn repaired_variables(
+    variable: impl Fn(&str) -> Option<String>,
+) -> Vec<(&'static str, String)> {
+    let is_usable = |entry: &&str| {
+        let entry = entry.trim();
+        let is_address = |text: &str| text.parse::<IpAddr>().is_ok();
+        let is_network = |(address, bits): (&str, &str)| {
+            let bits_max = if address.contains(':') { 128 } else { 32 };
+            is_address(address) && bits.parse::<u8>().is_ok_and(|bits| bits <= bits_max)
+        };
+        is_address(entry)
+            || entry.split_once('/').is_some_and(is_network)
+            || entry.parse::<Uri>().is_ok_and(|uri| uri.host().is_some())
+    };
+    let repair = |name| {
+        let value = variable(name)?;
+        let entries = Vec::from_iter(value.split(',').filter(is_usable));
+        let repaired = match value.split(',').any(|entry| entry.trim() == "*") {
+            true => "*".to_owned(),
+            false => entries.join(","),
+        };
+        (repaired != value).then_some((name, repaired))
+    };
+    NO_PROXY_VARIABLES.into_iter().filter_map(repair).collect()
+}
+
 /// Returns the kubeconfig's `proxy-url` for the cluster of `context`, or of the current context if that is `None`.
 #[must_use]
 pub fn from_kubeconfig(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
@@ -97,6 +125,22 @@ fn host_of(entry: &str, port: u16) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_proxy_loses_only_the_entries_that_match_no_host() {
+        let repaired = |value: &str| {
+            let variable = |name: &str| (name == "NO_PROXY").then(|| value.to_owned());
+            repaired_variables(variable).pop().map(|(_, value)| value)
+        };
+        let usable = "10.0.0.0/8, ::1,fd00::/8,*.corp.example:443,.svc,localhost";
+        for unchanged in [usable, "*", ""] {
+            assert_eq!(repaired(unchanged), None, "{unchanged}");
+        }
+        let padded = format!(",{usable},<local>,a b,");
+        assert_eq!(repaired(&padded).as_deref(), Some(usable));
+        assert_eq!(repaired("a,*").as_deref(), Some("*"));
+        assert_eq!(repaired(" ").as_deref(), Some(""));
+    }
 
     const SERVER: &str = "https://api.example:6443";
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use quorate_admin::tenant::{PREVIOUS_PASSWORDS_MAX, Refusal};
-use quorate_crd::{TenantLogin, ZkTenant};
+use quorate_crd::{LoginType, TenantLogin, ZkTenant};
 
 use super::secrets::{self, GENERATION_ANNOTATION, text};
 use crate::key::OperatorKey;
@@ -109,6 +109,14 @@ impl PasswordInputs<'_> {
             (self.stored.and_then(Passwords::read)).unwrap_or_else(|| self.first(provided));
         let generation = login.password_generation;
         if let Some(password) = provided {
+            // Java expands `${name}` in a JAAS file, and has no escape for it. A published password stays, because its
+            // client may be another one.
+            let is_published = self.published.and_then(password_in) == Some(password);
+            if login.kind == LoginType::Sasl && password.contains("${") && !is_published {
+                let why = "the provided password contains ${, which Java would replace in jaas.conf; choose another. \
+                           Until then, the passwords stay as they are";
+                return Err(Refusal::new("PasswordUnusable", why));
+            }
             passwords.rotate_to(password.to_owned());
         } else if generation > passwords.highest_generation {
             // A repeated attempt arrives at the same password.
