@@ -440,6 +440,11 @@ pub(crate) fn certificates(names: &[&str], remaining_s: i64) -> Certificates {
             not_after: seconds_ago(-remaining_s),
             names: names.iter().map(|name| (*name).to_owned()).collect(),
         },
+        path: quorate_x509::PathValidity {
+            not_before: seconds_ago(100).as_second(),
+            not_after: seconds_ago(-remaining_s).as_second(),
+            ending_ca: None,
+        },
         ca_count: 1,
         trusts_current_ca: true,
         trusted_since: None,

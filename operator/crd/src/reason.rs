@@ -123,9 +123,9 @@ reasons! {
         SecretUnusable "the Secret has no usable certificate" => "put a certificate and its key into `tls.crt` and `tls.key`";
         SecretRefused "the Secret belongs to the operator or another ensemble" => "use your own";
         AuthorityMissing "the servers would trust no certificate" => "add the CA as `ca.crt`";
-        AuthorityEnding "the CA of `site.caSecretName` expires soon" => "replace it in all [sites](../sites/set-up.md#tls)";
+        AuthorityEnding "a CA of the certificate, or that of `site.caSecretName`, expires soon" => "[renew it](../security/tls.md#renewal), or replace it in all [sites](../sites/set-up.md#tls)";
         NamesMissing "the certificate lacks a server's name" => "create it with the name in the message";
-        Ended "the certificate has expired" => "renew it";
+        Ended "the certificate or one of its CAs has expired" => "renew it";
         NotYetValid "the certificate is not valid yet" => "renew it";
         IssuerMissing "cert-manager is not installed" => "install it, or remove `tls.issuerRef`";
         IssuerNotAllowed "the operator may not use this issuer" => "[choose one that your administrator allows](../security/rbac.md#limit-issuers-and-names)";

@@ -87,8 +87,8 @@ pub struct ZkTenantSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<TenantQuota>,
 
-    /// The Service in the Secret's `host`, one of the ensemble's `status.endpoints`. Defaults to `ENSEMBLE-client`. A
-    /// listener also replaces the ensemble's connect string.
+    /// The Service to connect to, one of the ensemble's `status.endpoints`. Without it, the Secret has the ensemble's
+    /// connect string, and `ENSEMBLE-client` as `host`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub service: Option<String>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::jiff::Timestamp;
 use kube::runtime::controller::Action;
 use quorate_crd::{Reason, ZkEnsemble, ZkEnsembleStatus, condition_type};
 
@@ -211,15 +212,16 @@ pub(crate) fn metric_inputs<'a>(
             zone: &group.zone,
         })
     });
-    let certificate = match observed.certificates.as_ref().map(|seen| &seen.leaf) {
-        Some(SecretState::Usable(leaf)) => Some(&leaf.certificate),
+    let time = |seconds| Timestamp::from_second(seconds).ok();
+    let path = match observed.certificates.as_ref().map(|seen| &seen.leaf) {
+        Some(SecretState::Usable(leaf)) => Some(&leaf.path),
         Some(SecretState::Absent | SecretState::Unusable(_)) | None => None,
     };
     let backup = &observed.backup;
     MetricInputs {
         step_attempted,
         observers: observers.collect(),
-        certificate_validity: certificate.map(|c| (c.not_before, c.not_after)),
+        certificate_validity: path.and_then(|path| time(path.not_before).zip(time(path.not_after))),
         backup_archived_at: backup.report.as_ref().and_then(|r| r.archived_at),
         backup_created_at: backup.set.as_ref().and_then(|set| set.created),
     }

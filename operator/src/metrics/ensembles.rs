@@ -116,10 +116,10 @@ impl Family {
             Self::Waiting => "1 while the operator is waiting for this reason before its next step",
             Self::Suspended => "1 while spec.suspend is set",
             Self::CertificateNotBefore => {
-                "Begin of the validity of the servers' certificate, unix time"
+                "Begin of the validity of the servers' certificate and its CAs, unix time"
             }
             Self::CertificateNotAfter => {
-                "End of the validity of the servers' certificate, unix time"
+                "End of the validity of the servers' certificate and its CAs, unix time"
             }
             Self::BackupArchived => "Time of the newest state in the backup, unix time",
             Self::BackupGap => "When the newest gap in the backup was found, unix time",

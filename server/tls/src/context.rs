@@ -34,10 +34,14 @@ pub(super) struct TlsContext {
     pub(super) chain: Vec<CertificateDer<'static>>,
     /// Subject of the server's certificate, in RFC 2253 form.
     pub(super) subject: String,
-    /// Start of the validity period of the server's certificate, in Unix seconds.
+    /// Start of the period in which the server's certificate and its CAs are valid, in Unix seconds.
     pub(super) not_before: u64,
-    /// End of the validity period of the server's certificate, in Unix seconds.
+    /// End of that period.
     pub(super) not_after: u64,
+    /// Subject of the CA that ends it; `None` if the server's certificate does.
+    ending_ca: Option<String>,
+    /// End of the validity of the server's certificate alone.
+    own_not_after: u64,
 }
 
 impl TlsContext {
@@ -66,7 +70,15 @@ impl TlsContext {
         let Identity { chain, key } = files.own.identity()?;
         let (own, resolver) = certified_key(&chain, key, &provider).map_err(bad)?;
         let subject = name::rfc2253(own.subject).unwrap_or_default();
-        let (not_before, not_after) = (own.not_before, own.not_after);
+        // Only the verifier depends on the trust store, and it has reported a fault in it.
+        let trusted = files.trust.trusted().ok().flatten();
+        let trusted = trusted.map(|(_, trusted)| trusted).unwrap_or_default();
+        let mut path = chain.iter().chain(&trusted).map(AsRef::as_ref);
+        let validity = (path.next())
+            .and_then(|leaf| quorate_x509::path_validity(leaf, path))
+            .ok_or_else(|| bad("cannot read the first certificate".to_owned()))?;
+        let own_not_after = own.not_after;
+        let seconds = |time| u64::try_from(time).unwrap_or(0);
         let client = match verifier.clone().filter(|_| settings.used_for_outbound) {
             Some(verifier) => {
                 let builder = ClientConfig::builder_with_provider(provider);
@@ -94,8 +106,10 @@ impl TlsContext {
             trust_store: verifier.map(|verifier| verifier.trusted.clone()),
             chain,
             subject,
-            not_before,
-            not_after,
+            not_before: seconds(validity.not_before),
+            not_after: seconds(validity.not_after),
+            ending_ca: validity.ending_ca,
+            own_not_after,
         })
     }
 
@@ -109,13 +123,16 @@ impl TlsContext {
 
     /// Returns an error message if the server's own certificate has expired.
     pub(super) fn expired(&self) -> Option<String> {
-        let ended = (self.not_after < UnixTime::now().as_secs()).then(|| time_text(self.not_after));
-        ended.map(|at| {
-            format!(
-                "the server's certificate {} expired at {at}",
-                name::for_log(&self.subject)
-            )
-        })
+        let (subject, at) = (name::for_log(&self.subject), time_text(self.own_not_after));
+        (self.own_not_after < UnixTime::now().as_secs())
+            .then(|| format!("the server's certificate {subject} expired at {at}"))
+    }
+
+    /// Returns a warning if a CA of the server's certificate has expired.
+    fn expired_ca(&self) -> Option<String> {
+        let (ca, at) = (name::for_log(self.ending_ca.as_ref()?), time_text(self.not_after));
+        (self.not_after < UnixTime::now().as_secs())
+            .then(|| format!("the CA {ca} of the server's certificate expired at {at}"))
     }
 }
 
@@ -212,7 +229,7 @@ impl ReloadableTls {
         let first = TlsContext::build(&settings, StoreContents::read(&settings)?)?;
         // Start even if the certificate has expired: peers depend on this server, and a renewed certificate is loaded
         // when it appears.
-        if let Some(why) = first.expired() {
+        if let Some(why) = first.expired().or_else(|| first.expired_ca()) {
             warn!("TLS: {why}");
         }
         Ok(Self {
@@ -231,7 +248,7 @@ impl ReloadableTls {
         )
     }
 
-    /// The start and the end of the current certificate's validity, in seconds since the Unix epoch.
+    /// The period in which the current certificate and its CAs are valid, in seconds since the Unix epoch.
     #[must_use]
     pub fn validity(&self) -> (u64, u64) {
         let current = self.current();

@@ -32,6 +32,8 @@ pub(super) struct RequestSpec {
     /// The Secret in which cert-manager stores the issued certificate.
     secret_name: String,
     #[serde(default)]
+    common_name: String,
+    #[serde(default)]
     dns_names: Vec<String>,
     issuer_ref: IssuerRef,
     #[serde(default)]
@@ -93,6 +95,8 @@ pub(super) fn desired(ensemble: &ValidatedEnsemble) -> Option<Request> {
         metadata: build::metadata(ensemble, name.clone()),
         spec: RequestSpec {
             secret_name: name,
+            // A Vault role by default requires a common name and an RSA key.
+            common_name: ensemble.client_name(),
             dns_names: names::required(ensemble).into_iter().collect(),
             issuer_ref: issuer.clone(),
             // Servers also connect to each other as TLS clients, so they need `client auth`.
@@ -103,8 +107,8 @@ pub(super) fn desired(ensemble: &ValidatedEnsemble) -> Option<Request> {
                 "client auth",
             ]),
             private_key: PrivateKey {
-                algorithm: "ECDSA".to_owned(),
-                size: 256,
+                algorithm: "RSA".to_owned(),
+                size: 2048,
                 rotation_policy: "Always".to_owned(),
             },
         },
@@ -223,6 +227,8 @@ mod tests {
         ] {
             assert!(names.contains(&json!(name)), "{name}");
         }
+        assert!(names.contains(&spec["commonName"]));
+        assert_eq!(spec["privateKey"]["algorithm"], "RSA");
         assert_eq!(spec["usages"][3], "client auth");
         assert!(desired(&valid_with_tls(None)).is_none());
     }

@@ -10,6 +10,7 @@ use super::read::{Certificates, Leaf, SecretState};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::CertificateSource;
+use crate::members::printable;
 
 /// Remaining lifetime, in seconds, below which an externally managed certificate is reported as `EndsSoon`: its renewal
 /// is overdue.
@@ -51,6 +52,9 @@ pub fn condition(
         Ok(leaf) => leaf,
         Err((reason, message)) => return Some(new(ConditionStatus::False, reason, message)),
     };
+    if let Some((reason, message)) = ending_ca(&ensemble.tls_secret_name(), leaf, now) {
+        return Some(new(ConditionStatus::False, reason, message));
+    }
     let certificate = &leaf.certificate;
     let (secret, ends) = (ensemble.tls_secret_name(), certificate.not_after);
     let left = ends.as_second() - now.as_second();
@@ -82,6 +86,24 @@ pub fn condition(
             format!("the certificate is valid until {ends}; renew it in Secret {secret} before");
         new(ConditionStatus::True, Reason::Given, message)
     })
+}
+
+/// Returns a condition reason and a message if a CA of `leaf` has expired, or does so soon and before the certificate.
+fn ending_ca(secret: &str, leaf: &Leaf, now: Timestamp) -> Option<(Reason, String)> {
+    let ca = printable(leaf.path.ending_ca.as_ref()?);
+    let ends = Timestamp::from_second(leaf.path.not_after).ok()?;
+    // An issuer can have short-lived CAs that it rotates by itself, so the warning takes the last third at most.
+    let warning_s = ((leaf.path.not_after - leaf.path.not_before) / 3).min(CA_EXPIRY_WARNING_S);
+    let (reason, verb) = match ends.as_second() - now.as_second() {
+        ..=0 => (Reason::Ended, "expired"),
+        left if left < warning_s => (Reason::AuthorityEnding, "expires"),
+        _ => return None,
+    };
+    let message = format!(
+        "the CA {ca:?} of the certificate in Secret {secret} {verb} at {ends}; renew the CA, have the certificate \
+         issued again, and give clients the new ca.crt"
+    );
+    Some((reason, message))
 }
 
 /// Returns a condition reason and a message if the operator cannot go on renewing the certificate with the shared CA in

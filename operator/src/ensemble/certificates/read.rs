@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use quorate_x509::PathValidity;
 use rcgen::{KeyPair, PublicKeyData};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -62,6 +63,8 @@ pub struct Authority {
 pub struct Leaf {
     /// Validity and names of the server certificate.
     pub certificate: CertificateInfo,
+    /// The period in which the certificate and its CAs are all valid.
+    pub path: PathValidity,
     /// Number of CA certificates in the Secret's `ca.crt`.
     pub ca_count: usize,
     /// Whether the Secret's `ca.crt` contains the operator's current CA.
@@ -157,7 +160,10 @@ fn read_leaf(
     let present = current_ca.and_then(|pem| CertificateDer::from_pem_slice(pem).ok());
     let annotations = secret.metadata.annotations.as_ref();
     let certificate = certificate_info(&own)?;
+    let mut path = parts.iter().chain(&authorities).map(AsRef::as_ref);
+    let path = (path.next()).and_then(|leaf| quorate_x509::path_validity(leaf, path));
     Ok(Leaf {
+        path: path.ok_or(SecretError::Validity)?,
         ca_count: authorities.len(),
         trusts_current_ca: present
             .as_ref()

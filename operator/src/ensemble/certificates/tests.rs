@@ -1,6 +1,7 @@
 //! Tests certificate issuance, renewal and CA rotation, and the `CertificatesValid` condition.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -546,5 +547,37 @@ fn missing_or_unusable_shared_ca_secret_is_reported_and_issues_no_certificate() 
         let found = condition_of(&site, &seen, now());
         assert_eq!(found.status, ConditionStatus::False);
         assert!(found.message.contains(words), "{}", found.message);
+    }
+}
+
+#[test]
+fn ca_that_expires_before_the_certificate_is_reported() {
+    let params = |name: &str, days: i64| {
+        let names = ["*.demo-peers.default.svc.cluster.local".to_owned()];
+        let mut params = rcgen::CertificateParams::new(names).unwrap();
+        (params.distinguished_name).push(rcgen::DnType::CommonName, name);
+        let seconds = |time: Timestamp| Duration::from_secs(time.as_second().unsigned_abs());
+        let epoch = rcgen::date_time_ymd(1970, 1, 1);
+        params.not_before = epoch + seconds(now());
+        params.not_after = epoch + seconds(in_days(days));
+        (params, rcgen::KeyPair::generate().unwrap())
+    };
+    let ((ca, ca_key), (leaf, key)) = (params("corp", 45), params("demo", 90));
+    let issuer = rcgen::Issuer::from_params(&ca, &ca_key);
+    let fields = [
+        (CERTIFICATE, leaf.signed_by(&key, &issuer).unwrap().pem()),
+        (KEY, key.serialize_pem()),
+        (CA_BUNDLE, ca.self_signed(&ca_key).unwrap().pem()),
+    ];
+    let data = fields.map(|(name, pem)| (name.to_owned(), ByteString(pem.into_bytes())));
+    let secret = Secret {
+        data: Some(data.into()),
+        ..Secret::default()
+    };
+    let (ensemble, seen) = (valid_with_tls(Some("given")), given(Some(&secret)));
+    for (day, reason) in [(29, "Given"), (31, "AuthorityEnding"), (45, "Ended")] {
+        let condition = condition_of(&ensemble, &seen, in_days(day));
+        assert_eq!(condition.reason.as_str(), reason);
+        assert_eq!(condition.message.contains("CN=corp"), day > 30);
     }
 }
