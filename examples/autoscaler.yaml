@@ -12,10 +12,11 @@ spec:
     peer: {mode: Require}
   observers:
     # `replicas` is omitted, because the autoscaler manages it.
+    # A zone keeps its clients if it has servers on two nodes.
     zones:
-      - {name: eu-1a, minReplicas: 1}
-      - {name: eu-1b, minReplicas: 1}
-      - {name: eu-1c, minReplicas: 1}
+      - {name: eu-1a, minReplicas: 2}
+      - {name: eu-1b, minReplicas: 2}
+      - {name: eu-1c, minReplicas: 2}
     resources:
       # The autoscaler's target is a percentage of the CPU request.
       requests: {cpu: 500m, memory: 512Mi}
@@ -27,8 +28,8 @@ metadata:
   name: orders
 spec:
   scaleTargetRef: {apiVersion: quorate.dev/v1alpha1, kind: ZkEnsemble, name: orders}
-  minReplicas: 3
-  maxReplicas: 9
+  minReplicas: 6
+  maxReplicas: 12
   metrics:
     - type: Resource
       resource:

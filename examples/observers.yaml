@@ -1,5 +1,5 @@
-# Observers serve reads in their zone and do not vote. The connect string, in the ConfigMap orders-connect, prefers the
-# servers in a client's zone. See docs/kubernetes/observers.md.
+# Observers serve reads in their zone and do not vote. The connect string, in the ConfigMap orders-connect, keeps a
+# client in its zone if that has servers on two nodes. See docs/kubernetes/observers.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:
@@ -15,7 +15,7 @@ spec:
     replicas: 6
     # Values of the node label topology.kubernetes.io/zone.
     zones:
-      - {name: eu-1a, minReplicas: 1}
+      - {name: eu-1a, minReplicas: 2}
       - {name: eu-1b}
       - {name: eu-1c}
     resources:

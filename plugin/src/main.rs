@@ -8,8 +8,8 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, blocked, bug_report, completion, drill, events, migrate, proxy, rebalance, recover, restart,
-    restore, site, status, subtrees, tenants, transfer, zk,
+    backup, blocked, bug_report, completion, drill, events, migrate, proxy, rebalance, recover,
+    restart, restore, site, status, subtrees, tenants, transfer, zk,
 };
 
 /// Exit code of a failed command.

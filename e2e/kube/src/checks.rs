@@ -13,6 +13,7 @@ mod context;
 mod copies;
 mod credentials;
 mod data_recovery;
+mod default_clients;
 mod default_images;
 mod deletion;
 mod disaster_recovery;

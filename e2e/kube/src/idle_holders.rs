@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::client_program::Program;
 use quorate_testkit::peers::client::{NO_NODE, flags};
 use quorate_testkit::peers::programs;
-use quorate_testkit::progress::Progress;
+use quorate_testkit::progress::{PollResult, Progress};
 
 use super::connect;
 
@@ -32,12 +33,23 @@ impl IdleHolders {
         addresses: &[SocketAddr],
         service: SocketAddr,
     ) -> Result<Self> {
-        let mut client = connect::client(service)?;
-        client.create(ROOT, b"", flags::PERSISTENT)?;
-        client.close()?;
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        let (commands, count) = (programs::holding(progress)?, CLIENTS_PER_LIBRARY.into());
-        let programs = Program::start(commands, &addresses.join(","), count)?;
+        Self::start_programs(programs::holding(progress)?, &addresses.join(","), service)
+    }
+
+    /// Starts `commands` with `connect_string`, and waits until all their clients hold their locks.
+    pub(super) fn start_programs(
+        commands: Vec<(&'static str, Command)>,
+        connect_string: &str,
+        service: SocketAddr,
+    ) -> Result<Self> {
+        let mut client = connect::client(service)?;
+        if client.children(ROOT).is_err() {
+            client.create(ROOT, b"", flags::PERSISTENT)?;
+        }
+        client.close()?;
+        let count = CLIENTS_PER_LIBRARY.into();
+        let programs = Program::start(commands, connect_string, count)?;
         let locks = held_locks(service)?;
         ensure!(
             locks.len() == programs.len() * count,
@@ -51,6 +63,14 @@ impl IdleHolders {
         })
     }
 
+    /// Checks whether the sessions of earlier programs have ended.
+    pub(super) fn poll_released(service: SocketAddr) -> Result<PollResult<()>> {
+        Ok(match held_locks(service)?.len() {
+            0 => PollResult::Done(()),
+            count => PollResult::Waiting(format!("{count} are held")),
+        })
+    }
+
     /// Fails if a session has expired so far, and names its lock.
     pub(super) fn ensure_all_held(&self) -> Result<()> {
         let held = held_locks(self.service)?;
@@ -60,8 +80,18 @@ impl IdleHolders {
         Ok(())
     }
 
+    /// Runs `work`, and then stops the programs. Returns the result of `work`, and the number of clients.
+    pub(super) fn during<T>(self, work: impl FnOnce(&Self) -> Result<T>) -> Result<(T, usize)> {
+        let outcome = work(&self).and_then(|done| self.ensure_all_held().map(|()| done));
+        // `finish` also runs after a failure, because it keeps the logs of the clients that lost their sessions.
+        match (outcome, self.finish()) {
+            (Err(first), Err(second)) => bail!("{first:#}; afterwards: {second:#}"),
+            (outcome, count) => Ok((outcome?, count?)),
+        }
+    }
+
     /// Stops the programs. Fails if a client has seen its session end, or cannot read its lock. Returns their number.
-    pub(super) fn finish(self) -> Result<usize> {
+    fn finish(self) -> Result<usize> {
         let finish = |program: Program| {
             program.finish(|report| {
                 let held = report.operations;

@@ -121,8 +121,8 @@ pub use migration::{
 };
 pub use network::NetworkAccess;
 pub use observers::{
-    observer_set_name,
-    Ephemeral, OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverStorage, ObserverZone, Observers,
+    Ephemeral, OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverStorage, ObserverZone,
+    Observers, observer_set_name,
 };
 pub use reason::{Reason, reason_reference};
 pub use rebalance::{Pool, ROLE_LABEL, Rebalance, ZONE_LABEL};

@@ -148,12 +148,22 @@ mod tests {
     fn object_names_keep_a_usable_zone_name_and_are_derived_from_any_other() {
         assert_eq!(observer_set_name("zk", "eu-1a"), "zk-observer-eu-1a");
         let fits = "z".repeat(40);
-        assert_eq!(observer_set_name("zk", &fits), format!("zk-observer-{fits}"));
+        assert_eq!(
+            observer_set_name("zk", &fits),
+            format!("zk-observer-{fits}")
+        );
         // A change of this name would replace running observers.
         let oracle = observer_set_name("zk", "UK-LONDON-1-AD-1");
         assert_eq!(oracle, "zk-observer-uk-london-1-ad-1-a0901f");
         let (ensemble, long) = ("e".repeat(30), "z".repeat(62));
-        let zones = ["a_1", "a.1", "A-1", "a-1", &format!("a{long}"), &format!("b{long}")];
+        let zones = [
+            "a_1",
+            "a.1",
+            "A-1",
+            "a-1",
+            &format!("a{long}"),
+            &format!("b{long}"),
+        ];
         let names = zones.map(|zone| observer_set_name(&ensemble, zone));
         for (index, name) in names.iter().enumerate() {
             let is_dns = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';

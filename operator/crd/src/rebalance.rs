@@ -68,10 +68,7 @@ impl Rebalance {
         };
         if let Some(wanted) = &self.listener {
             let listener = listeners.iter().find(|listener| listener.name == *wanted)?;
-            return Some(vec![pool(
-                format!("listener-{wanted}"),
-                listener.servers,
-            )]);
+            return Some(vec![pool(format!("listener-{wanted}"), listener.servers)]);
         }
         let zones = observers.into_iter().flat_map(|observers| &observers.zones);
         let zones = zones.map(|zone| Pool {

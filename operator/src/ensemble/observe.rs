@@ -217,7 +217,11 @@ pub async fn cluster<M: Members>(
         old,
         certificates,
         services: (services.iter())
-            .filter(|service| !found.foreign.contains(&format!("Service {}", service.name_any())))
+            .filter(|service| {
+                !found
+                    .foreign
+                    .contains(&format!("Service {}", service.name_any()))
+            })
             .filter_map(Exposure::from_service)
             .collect(),
         to_prune,

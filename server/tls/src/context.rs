@@ -130,7 +130,10 @@ impl TlsContext {
 
     /// Returns a warning if a CA of the server's certificate has expired.
     fn expired_ca(&self) -> Option<String> {
-        let (ca, at) = (name::for_log(self.ending_ca.as_ref()?), time_text(self.not_after));
+        let (ca, at) = (
+            name::for_log(self.ending_ca.as_ref()?),
+            time_text(self.not_after),
+        );
         (self.not_after < UnixTime::now().as_secs())
             .then(|| format!("the CA {ca} of the server's certificate expired at {at}"))
     }

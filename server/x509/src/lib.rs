@@ -28,7 +28,10 @@ pub fn path_validity<'a>(
 ) -> Option<PathValidity> {
     let parse = |der| Some(x509_parser::parse_x509_certificate(der).ok()?.1);
     let end = |certificate: &X509Certificate<'_>| certificate.validity().not_after.timestamp();
-    let (leaf, others) = (parse(leaf)?, Vec::from_iter(others.into_iter().filter_map(parse)));
+    let (leaf, others) = (
+        parse(leaf)?,
+        Vec::from_iter(others.into_iter().filter_map(parse)),
+    );
     let path = std::iter::successors(Some(&leaf), |child| {
         let issuers = others.iter().filter(|other| has_issued(other, child));
         let issuer = issuers.max_by_key(|issuer| end(issuer));

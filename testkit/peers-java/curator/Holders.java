@@ -18,8 +18,7 @@ public final class Holders {
     private static final List<String> ERRORS = new CopyOnWriteArrayList<>();
 
     private static CuratorFramework connect(String hosts, int number) {
-        // The ensemble tracker would replace the connect string by the voters' pod names.
-        CuratorFramework client = CuratorFrameworkFactory.builder().connectString(hosts).ensembleTracker(false)
+        CuratorFramework client = CuratorFrameworkFactory.builder().connectString(hosts)
             .sessionTimeoutMs(SESSION_MS).connectionTimeoutMs(SESSION_MS).retryPolicy(new RetryNTimes(5, 200)).build();
         client.getConnectionStateListenable().addListener((c, state) -> {
             if (state == ConnectionState.LOST) {

@@ -132,13 +132,20 @@ pub fn kazoo_and_curator_locking() -> Result<Vec<(&'static str, Command)>> {
 /// # Errors
 /// As [`locking`].
 pub fn holding(progress: &Progress) -> Result<Vec<(&'static str, Command)>> {
-    let curator = java_with(&apache::curator_jars()?, "curator/Holders.java");
     let go = go_compiler::build(progress, "go-holders", &GO_HOLDERS)?;
     Ok(vec![
         ("kazoo", kazoo("kazoo_holders.py")?),
-        ("Curator", curator),
+        ("Curator", curator_holding()?),
         ("Go", Command::new(go)),
     ])
+}
+
+/// Returns the program of [`holding`] that uses Curator, with its default settings.
+///
+/// # Errors
+/// As [`commands`].
+pub fn curator_holding() -> Result<Command> {
+    Ok(java_with(&apache::curator_jars()?, "curator/Holders.java"))
 }
 
 /// Returns a command for each program whose clients stay with one server; the connect string and the

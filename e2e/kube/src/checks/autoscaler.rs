@@ -20,7 +20,7 @@ use crate::zke::{condition, role, text_at};
 const CPU_REQUEST: &str = "50m";
 
 /// The total CPU usage of the observers in millicores, and the number of observers that it calls for.
-const STEPS: [(usize, usize); 2] = [(165, 5), (60, 3)];
+const STEPS: [(usize, usize); 2] = [(270, 8), (120, 6)];
 
 pub(super) fn observers_follow_cpu_usage(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
@@ -32,7 +32,7 @@ pub(super) fn observers_follow_cpu_usage(bench: &CheckContext<'_>) -> Result<Str
             for object in example(bench)? {
                 zke.kubectl.apply(zke.namespace, &object)?;
             }
-            let mut observers = wait_scaled(bench, 3)?;
+            let mut observers = wait_scaled(bench, 6)?;
             let mut durations = Vec::new();
             for (millicores, replicas) in STEPS {
                 let began = Instant::now();

@@ -4,13 +4,13 @@ use anyhow::Result;
 
 use super::{
     CheckContext, alerts, api_errors, autoscaler, backups, broken_pods, chart, chart_upgrades,
-    clients, copies, credentials, data_recovery, default_images, deletion, disaster_recovery, docs,
-    examples, failed_rollouts, failpoints, faults, hardened, idle, issuers, lag, listeners,
-    migration, mistakes, network, node_loss, observers, operators, placement, platforms, plugin,
-    pod_shutdown, random_scaling, rebalancing, refused_objects, released, repeated_restarts,
-    restarts, rule_costs, scaling, sessions, settings, sites, steady_state, stopping,
-    storage_classes, subtree, tenants, tls, traces, validation, volume_loss, volumes,
-    voter_replacement,
+    clients, copies, credentials, data_recovery, default_clients, default_images, deletion,
+    disaster_recovery, docs, examples, failed_rollouts, failpoints, faults, hardened, idle,
+    issuers, lag, listeners, migration, mistakes, network, node_loss, observers, operators,
+    placement, platforms, plugin, pod_shutdown, random_scaling, rebalancing, refused_objects,
+    released, repeated_restarts, restarts, rule_costs, scaling, sessions, settings, sites,
+    steady_state, stopping, storage_classes, subtree, tenants, tls, traces, validation,
+    volume_loss, volumes, voter_replacement,
 };
 
 /// Determines which test runs include a check.
@@ -129,6 +129,8 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long node_loss::node_is_lost "a node fails and returns";
     Long node_loss::advice::replaces_a_zonal_volume "the status's advice replaces a voter whose node and volume are lost";
     Long sessions::published_address_keeps_locks "90 clients of the connect string keep their locks through a dead node, drains, restarts and scaling";
+    Long default_clients::curator_with_tls_and_a_listener "Curator with default settings keeps its locks with TLS and through a listener";
+    Long default_clients::zone_of_two_nodes_keeps_its_clients "the clients of a zone with two nodes stay in it, and survive a dead node";
     Long lag::behind_a_slow_link "changes wait for a voter behind a slow link, or take it first";
     Long lag::with_a_slow_disk "changes wait for a voter with a slow disk, or take it first";
     Long lag::full_load_is_no_lag "changes finish under full write load";

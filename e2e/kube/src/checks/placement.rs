@@ -57,7 +57,7 @@ fn remove_zone_labels(zke: &Zke<'_>, zones: &Zones) -> Result<()> {
     Ok(())
 }
 
-fn restore_zone_labels(zke: &Zke<'_>, zones: &Zones) -> Result<()> {
+pub(super) fn restore_zone_labels(zke: &Zke<'_>, zones: &Zones) -> Result<()> {
     for (zone, node) in zones {
         let label = format!("{ZONE_LABEL}={zone}");
         zke.run(&["label", "node", node, &label, "--overwrite"])?;

@@ -1,4 +1,4 @@
-//! Resolves the connect string that an ensemble publishes, and inspects the endpoints behind its three addresses.
+//! Resolves the connect string that an ensemble publishes, and inspects the endpoints behind its addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use super::{CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::zke::{Zke, node_name, pod_name, role, text_at};
 
-/// Number of addresses in the connect string.
+/// Number of Services for the connect string. An ensemble with observers or more voters uses two of them.
 pub(super) const ADDRESSES: usize = 3;
 
 /// A ready endpoint of one of the connect string's Services.
@@ -71,13 +71,23 @@ pub(super) fn parse(connect_string: &str) -> Result<Vec<(&str, u16)>> {
     Ok(parsed)
 }
 
+/// Returns the number of addresses that the ensemble's connect string must have.
+fn address_count(zke: &Zke<'_>) -> Result<usize> {
+    let object = zke.get()?;
+    let voters = object
+        .pointer("/spec/voters/replicas")
+        .and_then(Value::as_u64);
+    let is_large = voters > Some(3) || object.pointer("/spec/observers").is_some();
+    Ok(if is_large { 2 } else { ADDRESSES })
+}
+
 /// Returns the resolved addresses of the connect string, in its order.
 pub(super) fn addresses(zke: &Zke<'_>) -> Result<Vec<SocketAddr>> {
     let connect_string = connect_string(zke)?;
-    let servers = parse(&connect_string)?;
+    let (servers, count) = (parse(&connect_string)?, address_count(zke)?);
     ensure!(
-        servers.len() == ADDRESSES,
-        "{connect_string} does not have {ADDRESSES} addresses"
+        servers.len() == count,
+        "{connect_string} does not have {count} addresses"
     );
     let resolved = servers.iter().map(|(host, port)| resolve(zke, host, *port));
     resolved.collect()
@@ -138,12 +148,13 @@ pub(super) fn wait_endpoints(
 /// Waits until the operator has assigned each node's servers to an address, and checks that those addresses serve.
 pub(super) fn wait_serving(bench: &CheckContext<'_>) -> Result<()> {
     let zke = &bench.zke;
+    let count = address_count(zke)?;
     let used = bench.progress.wait("the connect string", READY_LIMIT, || {
-        Ok(assigned_services(&zke.pods()?, &endpoints(zke)?))
+        Ok(assigned_services(&zke.pods()?, &endpoints(zke)?, count))
     })?;
     let connect_string = connect_string(zke)?;
     let servers = parse(&connect_string)?;
-    for service in used {
+    for service in used.into_iter().take(count) {
         let prefix = format!("{service}.");
         let server = servers.iter().find(|(host, _)| host.starts_with(&prefix));
         let (host, port) = server.with_context(|| format!("{connect_string} lacks {service}"))?;
@@ -154,7 +165,11 @@ pub(super) fn wait_serving(bench: &CheckContext<'_>) -> Result<()> {
 
 /// Returns the Services in use once each node has one, shared with as few other nodes as possible. Servers that all run
 /// on one node must be behind all Services instead.
-fn assigned_services(pods: &[Value], endpoints: &[Endpoint]) -> PollResult<BTreeSet<String>> {
+fn assigned_services(
+    pods: &[Value],
+    endpoints: &[Endpoint],
+    count: usize,
+) -> PollResult<BTreeSet<String>> {
     let servers = pods.iter().filter(|pod| role(pod) != Some("backup"));
     let mut by_node = BTreeMap::<&str, BTreeSet<String>>::new();
     let mut counts = Vec::new();
@@ -167,7 +182,7 @@ fn assigned_services(pods: &[Value], endpoints: &[Endpoint]) -> PollResult<BTree
     }
     let (per_node, in_total) = match by_node.len() {
         0 | 1 => (ADDRESSES, ADDRESSES),
-        nodes => (1, nodes.min(ADDRESSES)),
+        nodes => (1, nodes.min(count)),
     };
     counts.extend(by_node.values().map(BTreeSet::len));
     let used: BTreeSet<String> = by_node.values().flatten().cloned().collect();

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::cluster::Node;
 use quorate_testkit::cluster::node_outage::NodeOutage;
 use serde_json::json;
 
@@ -45,11 +46,7 @@ pub(super) fn published_address_keeps_locks(bench: &CheckContext<'_>) -> Result<
         published::ensure_consistent(bench)?;
         let addresses = published::addresses(&bench.zke)?;
         let holders = IdleHolders::start(bench.progress, &addresses, bench.service()?)?;
-        // `finish` also runs after a failure, because it keeps the logs of the clients that lost their sessions.
-        let stages = run_stages(bench, &zones, &holders);
-        let clients = holders.finish();
-        let count = clients.as_ref().copied().unwrap_or_default();
-        let stages = with_cleanup(stages, clients)?;
+        let (stages, count) = holders.during(|holders| run_stages(bench, &zones, holders))?;
         Ok(format!("{count} clients kept their locks\n      {stages}"))
     })?;
     // The node's outage has also hit the shared ensemble.
@@ -95,10 +92,14 @@ fn run_stages(bench: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) ->
 }
 
 /// Takes a node without the leader away until Kubernetes has removed its pods from the Services.
-fn kill_node(bench: &CheckContext<'_>) -> Result<()> {
+pub(super) fn kill_node(bench: &CheckContext<'_>) -> Result<()> {
     published::wait_serving(bench)?;
-    let node = victim(bench, false)?;
-    let outage = NodeOutage::new(bench.layout, &node)?;
+    lose_node(bench, &victim(bench, false)?)
+}
+
+/// Takes `node` away until Kubernetes has removed its pods from the Services.
+pub(super) fn lose_node(bench: &CheckContext<'_>, node: &Node) -> Result<()> {
+    let outage = NodeOutage::new(bench.layout, node)?;
     published::wait_endpoints(bench, "endpoints on the dead node", 0, |endpoint| {
         endpoint.node == node.name
     })?;

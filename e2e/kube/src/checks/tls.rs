@@ -84,7 +84,7 @@ pub(super) fn certificates_are_renewed(bench: &CheckContext<'_>) -> Result<Strin
 }
 
 /// The authorities, from where clients get them.
-fn authorities(zke: &Zke<'_>) -> Result<String> {
+pub(super) fn authorities(zke: &Zke<'_>) -> Result<String> {
     zke.kubectl.run(&[
         "get",
         "secret",

@@ -203,7 +203,10 @@ pub(in crate::ensemble) fn lists_members(
 fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     let mut text = String::new();
     if ensemble.migrating().is_some() {
-        let new = members.voters.iter().map(|id| server_line(ensemble, *id, true));
+        let new = members
+            .voters
+            .iter()
+            .map(|id| server_line(ensemble, *id, true));
         for (old, new) in members.lines.iter().zip(new) {
             push_line(
                 &mut text,

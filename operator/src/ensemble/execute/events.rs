@@ -73,6 +73,7 @@ fn action(step: &Step) -> String {
         Step::AddVoter { .. }
         | Step::ReplaceVoter { .. }
         | Step::RemoveVoter { .. }
+        | Step::ChangeClientAddresses { .. }
         | Step::FinishMigration { .. } => "Reconfigure",
         Step::ChangeMember { server_id, .. } => return format!("Reconfigure {server_id}"),
         Step::TransferLeadership { target, .. } => return format!("Transfer to {target}"),

@@ -163,21 +163,24 @@ impl Members for FakeMembers {
         credential: &Credential,
         change: &MembershipChange,
     ) -> Result<(), MemberCommandError> {
-        let is_committed = self.command(("reconfigure-server", ip, credential), |cluster, zab, id| {
-            let image = cluster.pod(id).map(|pod| &pod.image);
-            let is_earlier = image.is_some_and(|image| cluster.earlier_images.contains(image));
-            if is_earlier && !change.members.is_empty() {
-                return Err("unknown field `members`".to_owned());
-            }
-            zab.journal
-                .record(format!("{} asks for {change:?}", self.caller));
-            let is_committed = zab.reconfigure(id, change)?;
-            let moved = tap::planned().and_then(|planned| moved_vote(&planned.plan));
-            if let Some(id) = moved.filter(|id| zab.leader_of(*id).is_some()) {
-                zab.check_none_away(id, &format!("the vote of server {id} moves"));
-            }
-            Ok(is_committed)
-        });
+        let is_committed = self.command(
+            ("reconfigure-server", ip, credential),
+            |cluster, zab, id| {
+                let image = cluster.pod(id).map(|pod| &pod.image);
+                let is_earlier = image.is_some_and(|image| cluster.earlier_images.contains(image));
+                if is_earlier && !change.members.is_empty() {
+                    return Err("unknown field `members`".to_owned());
+                }
+                zab.journal
+                    .record(format!("{} asks for {change:?}", self.caller));
+                let is_committed = zab.reconfigure(id, change)?;
+                let moved = tap::planned().and_then(|planned| moved_vote(&planned.plan));
+                if let Some(id) = moved.filter(|id| zab.leader_of(*id).is_some()) {
+                    zab.check_none_away(id, &format!("the vote of server {id} moves"));
+                }
+                Ok(is_committed)
+            },
+        );
         is_committed
             .await?
             .then_some(())

@@ -17,7 +17,9 @@ use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Whether each own server that answers takes its client port from `zoo.cfg`.
 pub(super) fn all_have_client_port(observed: &Observed) -> bool {
-    let mut reports = observed.all_pods().filter_map(|(_, pod)| pod.report.as_ref());
+    let mut reports = observed
+        .all_pods()
+        .filter_map(|(_, pod)| pod.report.as_ref());
     reports.all(|report| report.has_client_port)
 }
 

@@ -302,6 +302,7 @@ impl Step {
     }
 
     /// Describes the step for condition messages, events and logs.
+    #[expect(clippy::too_many_lines, reason = "one arm per step")]
     pub fn text(&self) -> String {
         match self {
             Self::Bootstrap { servers, restored } => {

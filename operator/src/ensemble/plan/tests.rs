@@ -31,6 +31,7 @@ fn conclusion(plan: &Plan) -> String {
             | Step::ScaleOldSet { .. }
             | Step::MoveVote { .. }
             | Step::ChangeMember { .. }
+            | Step::ChangeClientAddresses { .. }
             | Step::TransferLeadership { .. }
             | Step::FinishMigration { .. }),
         ) => step.reason().to_string(),

@@ -123,7 +123,10 @@ fn forced_config(
         .ok_or("their epochs are used up; restore a backup instead")?;
     let members = Membership {
         version,
-        lines: voters.iter().map(|id| server_line(ensemble, *id, false)).collect(),
+        lines: voters
+            .iter()
+            .map(|id| server_line(ensemble, *id, false))
+            .collect(),
         voters,
     };
     Ok((id.clone(), members))

@@ -247,7 +247,7 @@ fn volumes_of_a_multi_cluster_member_are_refused_under_a_missing_or_different_si
 /// The volumes `ids` of `object`, which had three voters.
 fn volumes_of(object: &ZkEnsemble, ids: &[u8]) -> Observed {
     let ensemble = validate(object, &defaults()).unwrap().unwrap();
-    let lines = [1, 2, 3].map(|id| server_line(&ensemble, id));
+    let lines = [1, 2, 3].map(|id| server_line(&ensemble, id, true));
     let record = Record::next(object, object.status.as_ref().unwrap(), &Record::default());
     let origin = VolumeOrigin {
         ensemble_id: Some(OLD.to_owned()),
@@ -362,7 +362,7 @@ fn cloned_ensemble_gets_the_copied_voters_with_its_own_host_names_and_a_higher_e
             members
                 .lines
                 .into_iter()
-                .eq(voters.iter().map(|id| server_line(&valid(3), *id)))
+                .eq(voters.iter().map(|id| server_line(&valid(3), *id, false)))
         );
         // Above any one recovery that the annotations have missed, and within the leap that servers accept.
         let leap = members.version.epoch() - 5;

@@ -7,7 +7,9 @@ use quorate_crd::ClientTlsMode;
 use super::*;
 use crate::ensemble::observe::{Exposure, ObserverPods};
 use crate::ensemble::plan::RestartReason;
-use crate::fixtures::{certificates, healthy, seconds_ago, valid, valid_with_observers, valid_with_tls};
+use crate::fixtures::{
+    certificates, healthy, seconds_ago, valid, valid_with_observers, valid_with_tls,
+};
 use crate::seeded_rng::SeededRng;
 
 /// Adds a new pod on `node`, whose first letter is its zone. Ids from 32 on are observers.
@@ -85,13 +87,21 @@ fn two_nodes_of_a_zone_are_behind_both_addresses_of_a_larger_ensemble() {
 fn status_names_the_zones_whose_clients_leave() {
     let mut observed = Observed::default();
     start(&mut observed, 1, "a1");
-    assert_eq!(remote_clients(&observed, "a"), None, "there is no other zone");
+    assert_eq!(
+        remote_clients(&observed, "a"),
+        None,
+        "there is no other zone"
+    );
     for (id, node) in [(2, "b1"), (32, "a2"), (33, "b1")] {
         start(&mut observed, id, node);
     }
     assert_eq!(remote_clients(&observed, "a"), None);
     assert!(remote_clients(&observed, "b").unwrap().contains("one node"));
-    assert!(remote_clients(&observed, "c").unwrap().contains("no server"));
+    assert!(
+        remote_clients(&observed, "c")
+            .unwrap()
+            .contains("no server")
+    );
 }
 
 #[test]
@@ -100,7 +110,10 @@ fn connect_string_has_two_addresses_with_observers_or_more_than_three_voters() {
         let mut observed = healthy(&ensemble, 1);
         let services = ensemble.address_names().into_iter();
         observed.services = services.map(|name| (name, Exposure::default())).collect();
-        let string = connect_strings(&ensemble, &observed).unwrap().plain.unwrap();
+        let string = connect_strings(&ensemble, &observed)
+            .unwrap()
+            .plain
+            .unwrap();
         assert_eq!(string.split(',').count(), count);
     }
 }

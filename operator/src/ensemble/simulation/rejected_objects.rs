@@ -175,7 +175,8 @@ async fn rejected_ca_secret_and_unavailable_admission_webhook_are_reported_in_de
 }
 
 fn no_more_services(target: &ApiCall, body: &Value) -> Option<Value> {
-    let is_new = target.resource == "services" && text(body, "/metadata/name").contains("-connect-");
+    let is_new =
+        target.resource == "services" && text(body, "/metadata/name").contains("-connect-");
     let message = "services is forbidden: exceeded quota: small, requested: services=1, used: services=2, \
                    limited: services=2";
     is_new.then(|| refusal(403, "Forbidden", message, &[]))
@@ -189,11 +190,14 @@ fn assert_is_managed(world: &World, notice: &str) {
 
 #[tokio::test]
 async fn foreign_object_with_the_name_of_a_convenience_is_reported_and_left_alone() {
-    for (resource, name) in [("configmaps", "demo-connect"), ("services", "demo-connect-1")] {
+    for (resource, name) in [
+        ("configmaps", "demo-connect"),
+        ("services", "demo-connect-1"),
+    ] {
         let world = World::new(Cluster::new(3));
         let foreign = json!({"metadata": {"labels": {"app": "kafka-connect"}}});
         assert!(world.cluster().create_admitted(resource, name, foreign));
-        let stored = |world: &World| json!(**world.cluster().store.get(resource, name).unwrap());
+        let stored = |world: &World| world.cluster().store.get(resource, name).cloned();
         let before = stored(&world);
         tell(&world, |_| Vec::new()).await.unwrap();
         assert_is_managed(&world, "NameTaken");

@@ -357,3 +357,24 @@ async fn status_is_written_without_the_field_that_an_older_crd_lacks() {
         7
     );
 }
+
+#[test]
+fn provided_password_that_java_would_expand_is_refused_only_for_sasl() {
+    let key = OperatorKey::from(RootKey::from_bytes(&[1; 32]).unwrap());
+    let tenant = tenant("solr");
+    let entries = [("password", "a${x}b".to_owned())].into();
+    let provided = super::secrets::build(&tenant, ("own".to_owned(), "Opaque"), entries);
+    for (kind, is_refused) in [("SASL", true), ("Digest", false)] {
+        let login = json!({"type": kind, "passwordSecretName": "own"});
+        let inputs = PasswordInputs {
+            tenant: &tenant,
+            login: &serde_json::from_value(login).unwrap(),
+            key: &key,
+            stored: None,
+            published: None,
+            provided: Some(&provided),
+        };
+        let reason = inputs.decide().err().map(|refusal| refusal.reason);
+        assert_eq!(reason.as_deref(), is_refused.then_some("PasswordUnusable"));
+    }
+}

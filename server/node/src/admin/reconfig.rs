@@ -240,7 +240,10 @@ mod tests {
             (r#"{"joining": ["server.1=a:1:2"]}"#, "client port"),
             (r#"{"joining": ["server.x=a:1:2;3"]}"#, "not a server id"),
             (r#"{"members": ["server.1=a:1:2"], "leaving": [2]}"#, "omit"),
-            (r#"{"members": ["server.1=a:1:2\nweight.1 2"]}"#, "one server"),
+            (
+                r#"{"members": ["server.1=a:1:2\nweight.1 2"]}"#,
+                "one server",
+            ),
             (r#"{"joining": ["version=3"]}"#, "server.N"),
             (
                 r#"{"joining": ["server.1=a:1:2;3,server.2=b:1:2;3"]}"#,

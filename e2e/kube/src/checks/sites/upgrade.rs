@@ -117,6 +117,9 @@ impl<'a> Sites<'a> {
         install::upgrade_images(kubectl, &versions.new.operator, new)?;
         self.check("the upgrade", [new, new])?;
 
+        // An earlier operator needs the client addresses in the member lines, which return with an earlier server.
+        install::upgrade_images(kubectl, &versions.new.operator, old)?;
+        self.check("the old servers", [old, new])?;
         install::roll_back(kubectl, revision)?;
         self.wait_reconciled(bench, "2h")?;
         self.check("the old primary", [old, new])?;
