@@ -2711,9 +2711,9 @@ spec:
                     - message: "volumeMounts of the template names a volume that is missing in its volumes: correct the name, or add the volume"
                       rule: "!has(self.volumeMounts) || self.volumeMounts.all(mount, has(self.volumes) && self.volumes.exists(volume, volume.name == mount.name))"
                   zones:
-                    description: >-
-                      Zones in which observers run. Each zone gets its `minReplicas`, and the
-                      remaining observers are spread evenly.
+                    description: |-
+                      Zones in which observers run; required. Each zone gets its `minReplicas`, and the remaining observers are spread
+                      evenly. A zone in which none is ready gets no more.
                     items:
                       description: A zone in which observers run.
                       properties:
@@ -2725,14 +2725,14 @@ spec:
                           type: integer
                         name:
                           description: Name of the zone, as in the node label `topology.kubernetes.io/zone`.
-                          maxLength: 40
+                          maxLength: 63
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
                           - message: >-
-                              the name of a zone must contain only a-z, 0-9 and '-', because Services are
-                              named after it; write the value of the nodes' label topology.kubernetes.io/zone
-                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                              the name of a zone must be a label value, with only letters, digits, '-', '_'
+                              and '.'; write the value of the nodes' label topology.kubernetes.io/zone
+                            rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
                       required:
                       - name
                       type: object
@@ -2742,12 +2742,12 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
-                required:
-                - zones
                 type: object
                 x-kubernetes-validations:
+                - message: "observers.zones is required: list the zones in which observers run. kubectl scale changes only the observers; for the number of voters, set voters.replicas"
+                  rule: has(self.zones)
                 - message: "observers.replicas may be at most 31 for each zone, because there are no more server ids: add a zone, or lower replicas"
-                  rule: self.replicas <= 31 * size(self.zones)
+                  rule: "!has(self.zones) || self.replicas <= 31 * size(self.zones)"
               rebalance:
                 description: >-
                   Evens out the client connections after restarts and scaling. `{}` enables it.
@@ -5209,7 +5209,7 @@ spec:
                 x-kubernetes-list-type: map
               connectString:
                 description: |-
-                  The connect string for applications in the cluster. Its three addresses lead to different nodes, so that sessions
+                  The connect string for applications in the cluster. Its addresses lead to different nodes, so that sessions
                   survive the loss of one, and prefer the servers in the client's zone. Unset if there is no plaintext port.
                 nullable: true
                 type: string
@@ -5549,6 +5549,12 @@ spec:
                           description: Number of observers in this zone that are serving clients.
                           format: int32
                           type: integer
+                        remoteClients:
+                          description: >-
+                            Why the connect string leads clients of this zone to other zones. Unset if they
+                            stay.
+                          nullable: true
+                          type: string
                       required:
                       - current
                       - desired
@@ -5780,11 +5786,6 @@ spec:
             metadata.name must start with a letter and contain only a-z, 0-9 and '-',
             because Services are named after it; choose a name like 'orders'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: >-
-            metadata.name and the name of each zone in observers.zones cannot be longer
-            than 42 characters together, because the names of pods contain both; create the
-            ensemble under a shorter name
-          rule: "!has(self.spec.observers) || self.spec.observers.zones.all(zone, size(zone.name) + size(self.metadata.name) <= 42)"
         - message: "tls.secretName cannot be NAME-tls, NAME-ca or NAME-tls-issued, which the operator uses itself: remove it to use the operator's certificates, or give the Secret another name"
           rule: "!has(self.spec.tls) || !has(self.spec.tls.secretName) || !(self.spec.tls.secretName in [self.metadata.name + '-tls', self.metadata.name + '-ca', self.metadata.name + '-tls-issued'])"
         - message: "listeners with tls Require have no port while tls.client.mode is Disabled: set tls.client.mode to Allow or Require, or remove tls from the listeners"
@@ -5837,7 +5838,7 @@ spec:
         - message: "site cannot be added during a bootstrap: wait until the ensemble is ready. A restored ensemble cannot rejoin the sites of the original; to rejoin them, create the site without bootstrap"
           rule: "!has(self.spec.site) || has(oldSelf.spec.site) || !has(self.spec.bootstrap) || (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete)"
         - message: "each zone in observers.zones takes 32 server ids from site.firstObserverId on, which must end at 255 and cannot include the eight ids from site.firstId: remove zones, or change site.firstObserverId"
-          rule: "!has(self.spec.site) || !has(self.spec.observers) || ((has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones) <= 256 && (self.spec.site.firstId + 7 < (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) || self.spec.site.firstId >= (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones)))"
+          rule: "!has(self.spec.site) || !has(self.spec.observers) || !has(self.spec.observers.zones) || ((has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones) <= 256 && (self.spec.site.firstId + 7 < (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) || self.spec.site.firstId >= (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones)))"
         - message: "TLS between sites needs a CA that they share: set site.caSecretName, tls.secretName or tls.issuerRef"
           rule: "!has(self.spec.site) || !(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) && self.spec.tls.peer.mode != 'Disabled') || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || ((has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) && oldSelf.spec.tls.peer.mode != 'Disabled') && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
         - message: "site.caSecretName needs tls, without tls.secretName and tls.issuerRef: set the TLS modes, and keep one of the three fields"

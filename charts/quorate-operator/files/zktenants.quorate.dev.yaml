@@ -197,8 +197,8 @@ spec:
                   rule: self != '/zookeeper' && !self.startsWith('/zookeeper/')
               service:
                 description: |-
-                  The Service in the Secret's `host`, one of the ensemble's `status.endpoints`. Defaults to `ENSEMBLE-client`. A
-                  listener also replaces the ensemble's connect string.
+                  The Service to connect to, one of the ensemble's `status.endpoints`. Without it, the Secret has the ensemble's
+                  connect string, and `ENSEMBLE-client` as `host`.
                 maxLength: 63
                 minLength: 1
                 nullable: true
