@@ -48,7 +48,7 @@ const TAIL: &str = "
 `Evicted`, `Preempted`, `NodeLost` and `StoppedByKubelet` report why a pod was terminated. `ServerEnded` has the last
 error of a server that exited. `ChangeUndone` names the field manager whose change to an object the operator reverted.
 
-`LeaderChanged` reports each new epoch with its leader and [its cause](../runbooks/ZkElectionChurn.md#what-to-look-at). It is a warning
+`LeaderChanged` reports each new epoch that a running voter has seen, with its leader and [its cause](../runbooks/ZkElectionChurn.md#what-to-look-at). It is a warning
 if the voters lost contact. A leader that hands over because of its slow disk or its wrong data counts as a transfer, and logs the reason.
 
 `Rebalanced` and `NotRebalanced` report the end or a failure of a run of [`spec.rebalance`](../kubernetes/rebalance.md).

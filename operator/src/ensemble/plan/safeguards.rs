@@ -145,12 +145,16 @@ impl<'a> Safeguards<'a> {
         let is_on_trial = (self.observed.voter_set.as_ref()).is_some_and(|set| set.trial.is_some());
         let trial_pins = self.trial_pins.clone();
         let pinned = || trial_pins.clone().unwrap_or_else(|| self.pins.clone());
+        // A voter that lags far behind is unready too.
+        let is_lagging =
+            matches!(step, Some(Step::Restart { server_id, .. }) if self.quorum.lags(server_id));
         let mut decision = Decision::default();
         match templates::voter_to_update(self.observed, step.as_ref()) {
             None => (decision.step, decision.pins) = (step, pinned()),
             Some(voter)
                 if is_on_trial
                     && trial_pins.is_some()
+                    && !is_lagging
                     && templates::is_starting(voter, self.now) =>
             {
                 let why = format!("waiting for {} to start with its previous spec", voter.pod);

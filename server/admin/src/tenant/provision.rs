@@ -39,7 +39,7 @@ pub(super) fn changes(
              or, if its data is this tenant's, add {{root: {root}, tenant: {}}} to spec.tenants.adopt",
             request.tenant
         );
-        return Err(Refusal::new("PathExists", why));
+        return revoke_or_refuse(tree, request, wanted, why);
     } else if tree.znode(root).is_none()
         && FENCES.iter().any(|fence| has_limits(tree, root, *fence))
     {
@@ -52,7 +52,10 @@ pub(super) fn changes(
         .is_some_and(|(.., stat)| stat.ephemeral_owner != 0)
     {
         let why = format!("{root} is an ephemeral znode; stop the client that owns it");
-        return Err(Refusal::new("PathExists", why));
+        return match record {
+            Some(_) => revoke_or_refuse(tree, request, wanted, why),
+            None => Err(Refusal::new("PathExists", why)),
+        };
     }
     write_root(
         tree,
@@ -70,6 +73,30 @@ pub(super) fn changes(
         isolation::protect_sessions(tree, auth, is_on, &mut changes);
     }
     Ok(changes)
+}
+
+/// Refuses a tenant whose root a client has replaced, but first revokes the passwords that the tenant no longer accepts.
+/// Otherwise the holder of a leaked password could keep it valid by replacing the root.
+fn revoke_or_refuse(
+    tree: &impl Tree,
+    request: &TenantRequest,
+    wanted: &Provision,
+    why: String,
+) -> Result<Changes, Refusal> {
+    let mut changes = Changes::default();
+    if let Some(Login::Password {
+        accepts_previous: false,
+        ..
+    }) = wanted.login
+        && wanted.previous.is_empty()
+    {
+        let user = wanted.user_of(request);
+        write_passwords(tree, request, (&user, Some(wanted)), &mut changes);
+    }
+    match changes.is_empty() {
+        true => Err(Refusal::new("PathExists", why)),
+        false => Ok(changes),
+    }
 }
 
 /// Adds the changes that write the root znode, its ACL, the tenant's passwords and the root's entry in the registry

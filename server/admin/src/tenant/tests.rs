@@ -560,3 +560,16 @@ fn usage_counts_the_previous_passwords_of_all_sites() {
         assert_eq!(usage.previous_passwords, expected, "{site} {verifier}");
     }
 }
+
+#[test]
+fn replacing_the_root_does_not_keep_a_revoked_password_valid() {
+    for owner in [0, 7] {
+        let mut tree = MemoryTree::default();
+        assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "ok");
+        tree.delete("/a").unwrap();
+        tree.create("/a", b"theirs", open(), owner).unwrap();
+        let reply = send(&mut tree, "a/a", "/a", provision(password("two", false)));
+        assert!(matches!(reply, TenantReply::Refused(why) if why.reason == "PathExists"));
+        assert_eq!(verifiers(&tree, "a/a"), ["two"]);
+    }
+}

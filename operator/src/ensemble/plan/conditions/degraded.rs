@@ -145,8 +145,9 @@ impl ConditionInputs<'_> {
         }
         let is_late = |server: &ServerPod| {
             // A ready pod has no `unready_since`. If its server still does not answer, the network path from the
-            // operator is at fault, so measure from the pod's creation.
-            let since = server.unready_since.or(server.created);
+            // operator is at fault, so measure from the pod's creation, unless it is stopping.
+            let created = server.created.filter(|_| !server.terminating);
+            let since = server.unready_since.or(created);
             let silent = !serves(server) && self.is_older(since, START_GRACE_S);
             silent || is_unready_too_long(server, self.now)
         };

@@ -64,7 +64,9 @@ impl ConditionInputs<'_> {
         }
         Err(match absent.is_empty() {
             true => Finding::new(Reason::NoVoterMayLeave, "the quorum needs both voters"),
-            false => self.until_in_sync("no voter may stop", &absent, Reason::NoVoterMayLeave),
+            false => {
+                self.until_in_sync("no other voter may stop", &absent, Reason::NoVoterMayLeave)
+            }
         })
     }
 

@@ -84,8 +84,14 @@ fn changes_wait_for_a_lagging_voter_then_take_only_that_one_and_finish_once_it_k
 
 #[test]
 fn scale_down_waits_while_a_remaining_voter_lags() {
-    let (mut walk, slow) = with_slow_voter(Slowness::Link, false);
-    assert!(slow < 3);
+    let mut walk = converged(1, None);
+    let leads = walk.world.zab().leaders().contains(&1);
+    let slowness = if leads {
+        Slowness::Disk
+    } else {
+        Slowness::Link
+    };
+    walk.world.zab().slow.insert(1, slowness);
     walk.edit(&json!({"voters": {"replicas": 1}}));
     walk.rounds(20);
     assert_eq!(walk.world.voters(), [1, 2, 3]);
