@@ -79,10 +79,11 @@ tickTime=1000
 zookeeper.quorate.zone.2=rack-7
 quorate.zone.1=zone-1
 quorate.zone.3=zone-3
+clientPort=2181
 quorate.members.version=200000007
-server.1=demo-voter-0.demo-peers.default.svc.cluster.local:2888:3888:participant;0.0.0.0:2181
-server.2=demo-voter-1.demo-peers.default.svc.cluster.local:2888:3888:participant;0.0.0.0:2181
-server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant;0.0.0.0:2181
+server.1=demo-voter-0.demo-peers.default.svc.cluster.local:2888:3888:participant
+server.2=demo-voter-1.demo-peers.default.svc.cluster.local:2888:3888:participant
+server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
 ";
     let said = ("zookeeper.quorate.zone.2", "rack-7");
     ensemble.config.insert(said.0.to_owned(), said.1.to_owned());

@@ -182,7 +182,8 @@ fn no_more_services(target: &ApiCall, body: &Value) -> Option<Value> {
     is_new.then(|| refusal(403, "Forbidden", message, &[]))
 }
 
-fn assert_is_managed(world: &World, notice: &str) {
+async fn assert_is_managed(world: &World, notice: &str) {
+    live(world, "operator", &Failpoints::default(), 6 * SOON).await;
     assert_eq!(condition(world, "Ready")[0], "True");
     assert_eq!(condition(world, "Degraded")[..2], ["False", notice]);
     assert_eq!(world.zab().config().voters.len(), 3);
@@ -199,8 +200,7 @@ async fn foreign_object_with_the_name_of_a_convenience_is_reported_and_left_alon
         assert!(world.cluster().create_admitted(resource, name, foreign));
         let stored = |world: &World| world.cluster().store.get(resource, name).cloned();
         let before = stored(&world);
-        tell(&world, |_| Vec::new()).await.unwrap();
-        assert_is_managed(&world, "NameTaken");
+        assert_is_managed(&world, "NameTaken").await;
         assert_eq!(stored(&world), before);
         assert!(events(&world, name) > 0);
     }
@@ -210,6 +210,5 @@ async fn foreign_object_with_the_name_of_a_convenience_is_reported_and_left_alon
 async fn quota_that_refuses_a_convenience_is_reported_and_blocks_nothing() {
     let world = World::new(Cluster::new(3));
     world.cluster().laws.refuses = Some(no_more_services);
-    tell(&world, |_| Vec::new()).await.unwrap();
-    assert_is_managed(&world, "QuotaExceeded");
+    assert_is_managed(&world, "QuotaExceeded").await;
 }
