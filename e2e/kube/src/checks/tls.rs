@@ -88,7 +88,7 @@ pub(super) fn authorities(zke: &Zke<'_>) -> Result<String> {
     zke.kubectl.run(&[
         "get",
         "secret",
-        SECRET,
+        &format!("{}-tls", zke.name),
         "--namespace",
         zke.namespace,
         "--output",
