@@ -108,7 +108,7 @@ impl TlsContext {
             subject,
             not_before: seconds(validity.not_before),
             not_after: seconds(validity.not_after),
-            ending_ca: validity.ending_ca,
+            ending_ca: validity.ending_ca.map(|ca| ca.subject),
             own_not_after,
         })
     }

@@ -16,8 +16,17 @@ pub struct PathValidity {
     pub not_before: i64,
     /// The earliest end of a certificate.
     pub not_after: i64,
-    /// The subject of the CA that ends then; `None` if the leaf is the first to end.
-    pub ending_ca: Option<String>,
+    /// The CA that ends then; `None` if the leaf is the first to end.
+    pub ending_ca: Option<EndingCa>,
+}
+
+/// A CA that ends before the certificate that depends on it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndingCa {
+    /// Its distinguished name.
+    pub subject: String,
+    /// The start of its own validity.
+    pub not_before: i64,
 }
 
 /// Follows the DER certificate `leaf` to its root, through `others`: the rest of its chain, and the trusted CAs. Of several
@@ -44,7 +53,10 @@ pub fn path_validity<'a>(
     Some(PathValidity {
         not_before: starts.max()?.min(not_after - 1),
         not_after,
-        ending_ca: (not_after < end(&leaf)).then(|| first_to_end.subject().to_string()),
+        ending_ca: (not_after < end(&leaf)).then(|| EndingCa {
+            subject: first_to_end.subject().to_string(),
+            not_before: first_to_end.validity().not_before.timestamp(),
+        }),
     })
 }
 
@@ -105,7 +117,11 @@ mod tests {
 
     fn of(leaf: &Made, others: &[&Made]) -> (i64, i64, Option<String>) {
         let found = path_validity(&leaf.der, others.iter().map(|one| &one.der[..])).unwrap();
-        (found.not_before, found.not_after, found.ending_ca)
+        (
+            found.not_before,
+            found.not_after,
+            found.ending_ca.map(|ca| ca.subject),
+        )
     }
 
     #[test]

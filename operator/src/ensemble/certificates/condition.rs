@@ -56,7 +56,8 @@ pub fn condition(
         return Some(new(ConditionStatus::False, reason, message));
     }
     let certificate = &leaf.certificate;
-    let (secret, ends) = (ensemble.tls_secret_name(), certificate.not_after);
+    let ends = Timestamp::from_second(leaf.path.not_after).unwrap_or(certificate.not_after);
+    let secret = ensemble.tls_secret_name();
     let left = ends.as_second() - now.as_second();
     Some(if left <= 0 {
         let message = format!("the certificate in Secret {secret} expired at {ends}; renew it");
@@ -90,10 +91,11 @@ pub fn condition(
 
 /// Returns a condition reason and a message if a CA of `leaf` has expired, or does so soon and before the certificate.
 fn ending_ca(secret: &str, leaf: &Leaf, now: Timestamp) -> Option<(Reason, String)> {
-    let ca = printable(leaf.path.ending_ca.as_ref()?);
+    let authority = leaf.path.ending_ca.as_ref()?;
+    let ca = printable(&authority.subject);
     let ends = Timestamp::from_second(leaf.path.not_after).ok()?;
-    // An issuer can have short-lived CAs that it rotates by itself, so the warning takes the last third at most.
-    let warning_s = ((leaf.path.not_after - leaf.path.not_before) / 3).min(CA_EXPIRY_WARNING_S);
+    // An issuer can have short-lived CAs that it rotates by itself, so the warning takes the last third of its life at most.
+    let warning_s = ((leaf.path.not_after - authority.not_before) / 3).min(CA_EXPIRY_WARNING_S);
     let (reason, verb) = match ends.as_second() - now.as_second() {
         ..=0 => (Reason::Ended, "expired"),
         left if left < warning_s => (Reason::AuthorityEnding, "expires"),

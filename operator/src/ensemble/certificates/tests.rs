@@ -552,17 +552,17 @@ fn missing_or_unusable_shared_ca_secret_is_reported_and_issues_no_certificate() 
 
 #[test]
 fn ca_that_expires_before_the_certificate_is_reported() {
-    let params = |name: &str, days: i64| {
+    let params = |name: &str, from: i64, until: i64| {
         let names = ["*.demo-peers.default.svc.cluster.local".to_owned()];
         let mut params = rcgen::CertificateParams::new(names).unwrap();
         (params.distinguished_name).push(rcgen::DnType::CommonName, name);
         let seconds = |time: Timestamp| Duration::from_secs(time.as_second().unsigned_abs());
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
-        params.not_before = epoch + seconds(now());
-        params.not_after = epoch + seconds(in_days(days));
+        params.not_before = epoch + seconds(in_days(from));
+        params.not_after = epoch + seconds(in_days(until));
         (params, rcgen::KeyPair::generate().unwrap())
     };
-    let ((ca, ca_key), (leaf, key)) = (params("corp", 45), params("demo", 90));
+    let ((ca, ca_key), (leaf, key)) = (params("corp", -45, 45), params("demo", 0, 90));
     let issuer = rcgen::Issuer::from_params(&ca, &ca_key);
     let fields = [
         (CERTIFICATE, leaf.signed_by(&key, &issuer).unwrap().pem()),
@@ -575,9 +575,10 @@ fn ca_that_expires_before_the_certificate_is_reported() {
         ..Secret::default()
     };
     let (ensemble, seen) = (valid_with_tls(Some("given")), given(Some(&secret)));
-    for (day, reason) in [(29, "Given"), (31, "AuthorityEnding"), (45, "Ended")] {
+    for (day, reason) in [(14, "Given"), (16, "AuthorityEnding"), (45, "Ended")] {
         let condition = condition_of(&ensemble, &seen, in_days(day));
         assert_eq!(condition.reason.as_str(), reason);
-        assert_eq!(condition.message.contains("CN=corp"), day > 30);
+        assert_eq!(condition.message.contains("CN=corp"), day > 15);
+        assert!(condition.message.contains(&in_days(45).to_string()));
     }
 }

@@ -175,12 +175,6 @@ async fn objects(
         .await?;
     to.apply_exports(exports, export_kind).await?;
     to.apply(clients, "apply the Service for clients").await?;
-    to.apply_all(addresses, "apply a Service of the connect string")
-        .await?;
-    if let Some(map) = connect {
-        to.apply(map, "apply the ConfigMap with the connect string")
-            .await?;
-    }
     for slice in old_services {
         to.apply(slice, "apply the EndpointSlice of an old Service")
             .await?;
@@ -208,6 +202,13 @@ async fn objects(
     let is_terminating = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
     if let Some(set) = backup.filter(|set| !blocks_servers && !is_terminating && stays(set)) {
         to.apply_set(set, "apply the StatefulSet of the backup")
+            .await?;
+    }
+    // The conveniences come last, so that they take no room in a quota from the other objects.
+    to.apply_all(addresses, "apply a Service of the connect string")
+        .await?;
+    if let Some(map) = connect {
+        to.apply(map, "apply the ConfigMap with the connect string")
             .await?;
     }
     Ok(())

@@ -15,9 +15,8 @@ const HEADER: &str = "# Written by the Quorate operator; changes here are undone
 
 const REVISION_KEY: &str = "quorate.settings.revision";
 
-/// Prefixes of the keys that `member_section` writes.
-const MEMBER_PREFIXES: [&str; 6] = [
-    "clientPort",
+/// Prefixes of the keys that `member_section` writes, beside `clientPort`.
+const MEMBER_PREFIXES: [&str; 5] = [
     "server.",
     "quorate.members.version",
     "quorate.migration.",
@@ -48,9 +47,9 @@ impl FileSettings {
     pub(in crate::ensemble) fn of_config_map(map: &ConfigMap) -> BTreeMap<String, Self> {
         let read = |(name, text): (&String, &String)| {
             let mut settings = Self::parse(text);
-            settings
-                .0
-                .retain(|key, _| !MEMBER_PREFIXES.iter().any(|p| key.starts_with(p)));
+            settings.0.retain(|key, _| {
+                key != "clientPort" && !MEMBER_PREFIXES.iter().any(|p| key.starts_with(p))
+            });
             (name.clone(), settings)
         };
         map.data.iter().flatten().map(read).collect()
