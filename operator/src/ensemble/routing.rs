@@ -7,7 +7,7 @@
 //!
 //! A client stays in its zone only if each address has a server there, which takes a node for each. So an ensemble that
 //! can have two servers in a zone uses two addresses. Three voters use three, which spreads the clients evenly. An unused
-//! address keeps its Service, which refuses connections at once, so that an earlier connect string keeps working.
+//! address keeps its Service, which refuses connections, so that an earlier connect string still resolves.
 //!
 //! A pod starts with the labels of all addresses, so that it gets clients while no operator runs. The operator leaves it
 //! one. A node keeps its address, because its clients would otherwise try it again under the new one.
@@ -85,12 +85,13 @@ fn assign(mut nodes: Vec<Node<'_>>, count: usize) -> Vec<Node<'_>> {
     for node in &mut nodes {
         node.address.take_if(|address| *address >= count);
     }
-    // After a scale-down, all nodes of a zone or of the ensemble can be left with the same address.
+    // After a scale-down, the nodes of a zone or of the ensemble can share an address while another one has none.
     let zones: BTreeSet<Option<&str>> = nodes.iter().map(|node| node.zone).collect();
     for zone in zones {
-        release_one_if_uniform(nodes.iter_mut().filter(|node| node.zone == zone).collect());
+        let of_zone = nodes.iter_mut().filter(|node| node.zone == zone);
+        release_shared(of_zone.collect(), count);
     }
-    release_one_if_uniform(nodes.iter_mut().collect());
+    release_shared(nodes.iter_mut().collect(), count);
     let mut done: Vec<Node<'_>> = nodes.extract_if(.., |n| n.address.is_some()).collect();
     for node in nodes {
         let cost = |address: &usize| {
@@ -104,13 +105,17 @@ fn assign(mut nodes: Vec<Node<'_>>, count: usize) -> Vec<Node<'_>> {
     done
 }
 
-/// Takes the address from the newest of several `nodes`, if they all have the same one.
-fn release_one_if_uniform(mut nodes: Vec<&mut Node<'_>>) {
-    if let [others @ .., newest] = &mut nodes[..]
-        && !others.is_empty()
-        && others.iter().all(|other| other.address == newest.address)
-    {
-        newest.address = None;
+/// Takes shared addresses from the newest of `nodes`, until enough of them are free to fill the unused addresses.
+fn release_shared(mut nodes: Vec<&mut Node<'_>>, count: usize) {
+    let (mut used, mut free) = (BTreeSet::new(), 0);
+    // The oldest node of each address stays.
+    nodes.retain(|node| {
+        free += usize::from(node.address.is_none());
+        node.address.is_some_and(|address| !used.insert(address))
+    });
+    let unfilled = count.saturating_sub(used.len() + free);
+    for node in nodes.into_iter().rev().take(unfilled) {
+        node.address = None;
     }
 }
 
@@ -143,14 +148,15 @@ pub(super) fn has_lasting_observer(
 }
 
 /// Returns the connect strings; `None` while one of their Services is missing, because some clients refuse a list with a
-/// name that does not resolve.
+/// name that does not resolve. A Service of another owner is left out.
 pub(super) fn connect_strings(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Option<ConnectStrings> {
     let mut services = ensemble.address_names();
     services.truncate(address_count(ensemble));
-    if !(services.iter()).all(|name| observed.services.contains_key(name)) {
+    services.retain(|name| !observed.foreign.contains(&format!("Service {name}")));
+    if services.is_empty() || !(services.iter()).all(|name| observed.services.contains_key(name)) {
         return None;
     }
     let hosts: Vec<String> = services.iter().map(|s| ensemble.service_host(s)).collect();

@@ -62,8 +62,8 @@ pub fn condition(
     Some(if left <= 0 {
         let message = format!("the certificate in Secret {secret} expired at {ends}; renew it");
         new(ConditionStatus::False, Reason::Ended, message)
-    } else if certificate.not_before > now {
-        let begins = certificate.not_before;
+    } else if leaf.path.not_before > now.as_second() {
+        let begins = Timestamp::from_second(leaf.path.not_before).unwrap_or(certificate.not_before);
         let message = format!("the certificate in Secret {secret} is not valid before {begins}");
         new(ConditionStatus::False, Reason::NotYetValid, message)
     } else if ensemble.tls.source == CertificateSource::Operator {

@@ -84,6 +84,17 @@ fn two_nodes_of_a_zone_are_behind_both_addresses_of_a_larger_ensemble() {
 }
 
 #[test]
+fn third_address_gets_a_node_again_once_the_observers_are_removed() {
+    let mut observed = Observed::default();
+    for (id, node) in [(1, "a1"), (2, "b1"), (3, "c1")] {
+        start(&mut observed, id, node);
+    }
+    settle(&valid_with_observers(0), &mut observed);
+    let nodes = settle(&valid(3), &mut observed).into_values();
+    assert!(nodes.flatten().eq([0, 1, 2]));
+}
+
+#[test]
 fn status_names_the_zones_whose_clients_leave() {
     let mut observed = Observed::default();
     start(&mut observed, 1, "a1");
@@ -115,6 +126,12 @@ fn connect_string_has_two_addresses_with_observers_or_more_than_three_voters() {
             .plain
             .unwrap();
         assert_eq!(string.split(',').count(), count);
+        observed.foreign = vec!["Service demo-connect-1".to_owned()];
+        let string = connect_strings(&ensemble, &observed)
+            .unwrap()
+            .plain
+            .unwrap();
+        assert!(string.starts_with("demo-connect-0") && !string.contains("connect-1"));
     }
 }
 

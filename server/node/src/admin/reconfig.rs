@@ -3,6 +3,7 @@
 //! This is ZooKeeper's `reconfig` operation, optionally conditional on the config version, for
 //! administrators and tools that have no ZooKeeper client.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
@@ -107,7 +108,7 @@ fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
         })?,
     };
     for line in &asked.joining {
-        let spec = parse_line(line).map_err(|why| format!("joining: {line:?}: {why}"))?;
+        let (_, spec) = parse_line(line).map_err(|why| format!("joining: {line:?}: {why}"))?;
         // Apache ZooKeeper requires this too.
         if spec.client.is_none() {
             return Err(format!(
@@ -115,8 +116,12 @@ fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
             ));
         }
     }
+    let mut ids = BTreeSet::new();
     for line in &asked.members {
-        parse_line(line).map_err(|why| format!("members: {line:?}: {why}"))?;
+        let (id, _) = parse_line(line).map_err(|why| format!("members: {line:?}: {why}"))?;
+        if !ids.insert(id) {
+            return Err(format!("members: server {id} is listed twice"));
+        }
     }
     if let Some(sid) = asked.leaving.iter().find(|sid| !Sid(**sid).is_usable()) {
         return Err(format!("leaving: {sid} is not a server id"));
@@ -137,7 +142,7 @@ fn version(hex: &str) -> Option<i64> {
 }
 
 /// Parses one `server.N=..` line.
-fn parse_line(line: &str) -> Result<ServerSpec, String> {
+fn parse_line(line: &str) -> Result<(Sid, ServerSpec), String> {
     let parts = line.split_once('=');
     let parts = parts.and_then(|(key, value)| Some((key.strip_prefix("server.")?, value)));
     let Some((id, value)) = parts else {
@@ -146,14 +151,13 @@ fn parse_line(line: &str) -> Result<ServerSpec, String> {
                 .into(),
         );
     };
-    if !id.parse().is_ok_and(|id| Sid(id).is_usable()) {
-        return Err(format!("{id:?} is not a server id"));
-    }
+    let sid = id.parse().ok().map(Sid).filter(|sid| sid.is_usable());
+    let sid = sid.ok_or_else(|| format!("{id:?} is not a server id"))?;
     // The lines are later joined with commas, so a comma or a line break here would inject another server line.
     if value.contains([',', '=', '\n', '\r']) {
         return Err("write one server per entry".into());
     }
-    ServerSpec::parse(value).map_err(|e| e.to_string())
+    Ok((sid, ServerSpec::parse(value).map_err(|e| e.to_string())?))
 }
 
 /// Formats the ZooKeeper error code of a failed reconfiguration as its name plus a suggested remedy.
@@ -243,6 +247,10 @@ mod tests {
             (
                 r#"{"members": ["server.1=a:1:2\nweight.1 2"]}"#,
                 "one server",
+            ),
+            (
+                r#"{"members": ["server.1=a:1:2", "server.01=b:1:2"]}"#,
+                "twice",
             ),
             (r#"{"joining": ["version=3"]}"#, "server.N"),
             (
