@@ -19,7 +19,7 @@ pub fn repaired_variables(
         let is_address = |text: &str| text.parse::<IpAddr>().is_ok();
         let is_network = |(address, bits): (&str, &str)| {
             let bits_max = if address.contains(':') { 128 } else { 32 };
-            is_address(address) && bits.parse::<u8>().is_ok_and(|bits| bits <= bits_max)
+            is_address(address) && (0..=bits_max).any(|valid: u8| valid.to_string() == bits)
         };
         is_address(entry)
             || entry.split_once('/').is_some_and(is_network)
@@ -136,7 +136,7 @@ mod tests {
         for unchanged in [usable, "*", ""] {
             assert_eq!(repaired(unchanged), None, "{unchanged}");
         }
-        let padded = format!(",{usable},<local>,a b,");
+        let padded = format!(",{usable},<local>,a b,10.0.0.0/+8,");
         assert_eq!(repaired(&padded).as_deref(), Some(usable));
         assert_eq!(repaired("a,*").as_deref(), Some("*"));
         assert_eq!(repaired(" ").as_deref(), Some(""));

@@ -1,36 +1,31 @@
 //! Decides which servers are behind which client address, and builds the connect strings. Does no I/O.
 //!
 //! The pods of a dead node stay endpoints for most of a minute, and one attempt to connect to them can use up a
-//! session. So the connect string has several addresses, and all servers of a node are behind the same one: a client's
+//! session. So the connect string has three addresses, and all servers of a node are behind the same one: a client's
 //! next address then leads to another node. The addresses are Services and not pods, because some clients resolve a name
 //! only once, and because pods come and go with scaling.
 //!
-//! A client stays in its zone only if each address has a server there, which takes a node for each. So an ensemble that
-//! can have two servers in a zone uses two addresses. Three voters use three, which spreads the clients evenly. An unused
-//! address keeps its Service, which refuses connections, so that an earlier connect string still resolves.
+//! A client stays in its zone only if each of its addresses has a server there, which takes a node for each. So a larger
+//! ensemble publishes only two: the first address, and a fourth that combines the other two. Both strings always work,
+//! because applications keep copies.
 //!
-//! A pod starts with the labels of all addresses, so that it gets clients while no operator runs. The operator leaves it
-//! one. A node keeps its address, because its clients would otherwise try it again under the new one.
+//! A pod starts with the labels of the three addresses, so that it gets clients while no operator runs. The operator leaves
+//! it one. A node keeps its address if it can, because its clients would otherwise try it again under the new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::build::{ADDRESS_LABELS, ConnectStrings, SECURE_CLIENT, client_ports};
+use super::build::{ConnectStrings, SECURE_CLIENT, client_ports};
 use super::certificates::{SecretState, covers};
 use super::observe::{Addresses, Observed, ServerPod};
 use super::plan::Step;
-use super::validate::ValidatedEnsemble;
 use super::validate::observers::ObserverGroup;
+use super::validate::{ADDRESS_COUNT, ValidatedEnsemble};
 
-/// Returns the number of addresses in use. It follows the spec and not the pods, so autoscaling does not change it.
-fn address_count(ensemble: &ValidatedEnsemble) -> usize {
-    let has_one_each = usize::from(ensemble.replicas) <= ADDRESS_LABELS.len();
-    match has_one_each && ensemble.observers.groups.is_empty() {
-        true => ADDRESS_LABELS.len(),
-        false => 2,
-    }
-}
+/// The address of all nodes that are not behind the first one.
+const COMBINED: usize = ADDRESS_COUNT;
 
 /// A node that runs servers.
+#[derive(Clone, Copy)]
 struct Node<'a> {
     name: &'a str,
     zone: Option<&'a str>,
@@ -38,18 +33,15 @@ struct Node<'a> {
 }
 
 /// Returns the pods whose labels must change, with their addresses.
-pub(super) fn relabelled<'a>(
-    ensemble: &ValidatedEnsemble,
-    observed: &'a Observed,
-) -> BTreeMap<&'a str, Addresses> {
-    let nodes = assign(nodes(observed), address_count(ensemble));
+pub(super) fn relabelled(observed: &Observed) -> BTreeMap<&str, Addresses> {
+    let nodes = assign(nodes(observed));
     let addresses_of = |name: &str| -> Addresses {
-        match &nodes[..] {
+        let node = nodes.iter().find(|node| node.name == name);
+        match node.and_then(|node| node.address) {
             // No other node could take over, and an address without servers would delay clients.
-            [_] => (0..ADDRESS_LABELS.len()).collect(),
-            nodes => (nodes.iter().filter(|node| node.name == name))
-                .filter_map(|node| node.address)
-                .collect(),
+            _ if nodes.len() == 1 => (0..=COMBINED).collect(),
+            None | Some(0) => [0].into(),
+            Some(address) => [address, COMBINED].into(),
         }
     };
     let changes = observed.servers().filter_map(|(_, pod)| {
@@ -59,15 +51,15 @@ pub(super) fn relabelled<'a>(
     changes.collect()
 }
 
-/// Lists the nodes, each with the address of its oldest pod that has exactly one.
+/// Lists the nodes, oldest first, each with the address of its oldest pod that has exactly one of the three.
 fn nodes(observed: &Observed) -> Vec<Node<'_>> {
     let mut pods: Vec<&ServerPod> = observed.servers().map(|(_, pod)| pod).collect();
     pods.sort_by_key(|pod| pod.created);
     let mut nodes: Vec<Node<'_>> = Vec::new();
     for pod in pods {
         let Some(name) = &pod.node else { continue };
-        let address = pod.addresses.first().copied();
-        let address = address.filter(|_| pod.addresses.len() == 1);
+        let mut addresses = pod.addresses.range(..COMBINED).copied();
+        let address = addresses.next().filter(|_| addresses.next().is_none());
         match nodes.iter_mut().find(|node| node.name == name) {
             Some(node) => node.address = node.address.or(address),
             None => nodes.push(Node {
@@ -80,43 +72,64 @@ fn nodes(observed: &Observed) -> Vec<Node<'_>> {
     nodes
 }
 
-/// Gives each node one of `count` addresses: the one with the fewest nodes in its zone, and then overall.
-fn assign(mut nodes: Vec<Node<'_>>, count: usize) -> Vec<Node<'_>> {
-    for node in &mut nodes {
-        node.address.take_if(|address| *address >= count);
-    }
-    // After a scale-down, the nodes of a zone or of the ensemble can share an address while another one has none.
-    let zones: BTreeSet<Option<&str>> = nodes.iter().map(|node| node.zone).collect();
-    for zone in zones {
-        let of_zone = nodes.iter_mut().filter(|node| node.zone == zone);
-        release_shared(of_zone.collect(), count);
-    }
-    release_shared(nodes.iter_mut().collect(), count);
-    let mut done: Vec<Node<'_>> = nodes.extract_if(.., |n| n.address.is_some()).collect();
+/// Counts the defects of an assignment, the worse kind first: groups of nodes that are all behind the same one of the two
+/// addresses, and addresses without a node. A group is a zone or the whole ensemble.
+fn defects(nodes: &[Node<'_>]) -> (usize, usize) {
+    let (mut zones, mut all, mut used) =
+        (BTreeMap::<_, Vec<bool>>::new(), Vec::new(), BTreeSet::new());
     for node in nodes {
-        let cost = |address: &usize| {
-            let sharing = || done.iter().filter(|other| other.address == Some(*address));
-            let in_zone = sharing().filter(|other| other.zone == node.zone);
-            (in_zone.count(), sharing().count())
+        let Some(address) = node.address else {
+            continue;
         };
-        let address = (0..count).min_by_key(cost);
-        done.push(Node { address, ..node });
+        zones.entry(node.zone).or_default().push(address == 0);
+        all.push(address == 0);
+        used.insert(address);
+    }
+    let is_one_sided =
+        |group: &Vec<bool>| group.len() > 1 && !(group.contains(&true) && group.contains(&false));
+    let groups = zones.into_values().chain([all]);
+    (
+        groups.filter(is_one_sided).count(),
+        ADDRESS_COUNT - used.len(),
+    )
+}
+
+/// Gives each new node an address, and then moves the newest nodes whose move removes a defect.
+fn assign(nodes: Vec<Node<'_>>) -> Vec<Node<'_>> {
+    let (mut done, new): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|n| n.address.is_some());
+    for node in new {
+        done.push(node);
+        done = best_move(&done, done.len() - 1);
+    }
+    // Each round removes a defect, so the loop ends.
+    while let Some(better) = (0..done.len())
+        .rev()
+        .map(|index| best_move(&done, index))
+        .find(|moved| defects(moved) < defects(&done))
+    {
+        done = better;
     }
     done
 }
 
-/// Takes shared addresses from the newest of `nodes`, until enough of them are free to fill the unused addresses.
-fn release_shared(mut nodes: Vec<&mut Node<'_>>, count: usize) {
-    let (mut used, mut free) = (BTreeSet::new(), 0);
-    // The oldest node of each address stays.
-    nodes.retain(|node| {
-        free += usize::from(node.address.is_none());
-        node.address.is_some_and(|address| !used.insert(address))
+/// Returns `nodes` with the best address for the one at `index`: the fewest defects, then the fewest nodes of its zone on
+/// the same side, then the fewest nodes with that address.
+fn best_move<'a>(nodes: &[Node<'a>], index: usize) -> Vec<Node<'a>> {
+    let zone = nodes.get(index).and_then(|node| node.zone);
+    let moves = (0..ADDRESS_COUNT).map(|address| {
+        let mut moved = nodes.to_vec();
+        if let Some(node) = moved.get_mut(index) {
+            node.address = Some(address);
+        }
+        let is_beside = |n: &&Node<'_>| n.zone == zone && (n.address == Some(0)) == (address == 0);
+        let beside = moved.iter().filter(is_beside).count();
+        let sharing = moved.iter().filter(|n| n.address == Some(address)).count();
+        ((defects(&moved), beside, sharing), moved)
     });
-    let unfilled = count.saturating_sub(used.len() + free);
-    for node in nodes.into_iter().rev().take(unfilled) {
-        node.address = None;
-    }
+    moves
+        .min_by_key(|(cost, _)| *cost)
+        .map(|(_, moved)| moved)
+        .unwrap_or_default()
 }
 
 /// Explains why the connect string leads clients out of `zone`, if it does.
@@ -130,7 +143,7 @@ pub(super) fn remote_clients(observed: &Observed, zone: &str) -> Option<String> 
         _ => return None,
     };
     Some(format!(
-        "{effect}; to keep them, run servers on two of its nodes, for example with minReplicas: 2"
+        "{effect}; to keep them, the zone needs two schedulable nodes and two observers"
     ))
 }
 
@@ -153,29 +166,47 @@ pub(super) fn connect_strings(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Option<ConnectStrings> {
-    let mut services = ensemble.address_names();
-    services.truncate(address_count(ensemble));
-    services.retain(|name| !observed.foreign.contains(&format!("Service {name}")));
-    if services.is_empty() || !(services.iter()).all(|name| observed.services.contains_key(name)) {
-        return None;
-    }
-    let hosts: Vec<String> = services.iter().map(|s| ensemble.service_host(s)).collect();
-    let is_certified = match observed.certificates.as_ref().map(|seen| &seen.leaf) {
-        Some(SecretState::Usable(leaf)) => {
-            (hosts.iter()).all(|host| covers(&leaf.certificate.names, host))
-        }
-        Some(SecretState::Absent | SecretState::Unusable(_)) | None => false,
+    let mut three = ensemble.address_names();
+    let two = Vec::from_iter(
+        [0, COMBINED]
+            .iter()
+            .filter_map(|index| three.get(*index).cloned()),
+    );
+    three.truncate(ADDRESS_COUNT);
+    three.retain(|name| !observed.foreign.contains(&format!("Service {name}")));
+    let is_large =
+        usize::from(ensemble.replicas) > ADDRESS_COUNT || !ensemble.observers.groups.is_empty();
+    let exists = |services: &Vec<String>| {
+        !services.is_empty()
+            && services
+                .iter()
+                .all(|name| observed.services.contains_key(name))
     };
+    let hosts_of =
+        |services: Vec<String>| Vec::from_iter(services.iter().map(|s| ensemble.service_host(s)));
+    let choices = is_large.then_some(two).into_iter().chain([three]);
+    let choices: Vec<Vec<String>> = choices.filter(exists).map(hosts_of).collect();
+    let is_certified =
+        |hosts: &&Vec<String>| match observed.certificates.as_ref().map(|seen| &seen.leaf) {
+            Some(SecretState::Usable(leaf)) => hosts
+                .iter()
+                .all(|host| covers(&leaf.certificate.names, host)),
+            Some(SecretState::Absent | SecretState::Unusable(_)) | None => false,
+        };
+    let (plain, single) = (
+        choices.first()?,
+        vec![ensemble.service_host(&ensemble.client_name())],
+    );
     let mut strings = ConnectStrings::default();
     for (name, port) in client_ports(ensemble) {
-        let all: Vec<String> = hosts.iter().map(|host| format!("{host}:{port}")).collect();
+        let join = |hosts: &[String]| {
+            Vec::from_iter(hosts.iter().map(|host| format!("{host}:{port}"))).join(",")
+        };
         match name {
-            SECURE_CLIENT if is_certified => strings.tls = Some(all.join(",")),
             SECURE_CLIENT => {
-                let host = ensemble.service_host(&ensemble.client_name());
-                strings.tls = Some(format!("{host}:{port}"));
+                strings.tls = Some(join(choices.iter().find(is_certified).unwrap_or(&single)))
             }
-            _ => strings.plain = Some(all.join(",")),
+            _ => strings.plain = Some(join(plain)),
         }
     }
     Some(strings)

@@ -73,9 +73,7 @@ impl TlsContext {
         // Only the verifier depends on the trust store, and it has reported a fault in it.
         let trusted = files.trust.trusted().ok().flatten();
         let trusted = trusted.map(|(_, trusted)| trusted).unwrap_or_default();
-        let mut path = chain.iter().chain(&trusted).map(AsRef::as_ref);
-        let validity = (path.next())
-            .and_then(|leaf| quorate_x509::path_validity(leaf, path))
+        let validity = quorate_x509::path_validity(&chain, &trusted)
             .ok_or_else(|| bad("cannot read the first certificate".to_owned()))?;
         let own_not_after = own.not_after;
         let seconds = |time| u64::try_from(time).unwrap_or(0);

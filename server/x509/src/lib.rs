@@ -29,21 +29,29 @@ pub struct EndingCa {
     pub not_before: i64,
 }
 
-/// Follows the DER certificate `leaf` to its root, through `others`: the rest of its chain, and the trusted CAs. Of several
-/// versions of a CA, the one that lasts longest counts. Returns `None` if `leaf` is malformed.
-pub fn path_validity<'a>(
-    leaf: &'a [u8],
-    others: impl IntoIterator<Item = &'a [u8]>,
+/// Follows the first DER certificate of `chain` to its root. An intermediate CA in `chain` counts, because a client may have
+/// no other version of it. Otherwise the version that lasts longest does. Returns `None` if the first certificate is malformed.
+pub fn path_validity(
+    chain: &[impl AsRef<[u8]>],
+    trusted: &[impl AsRef<[u8]>],
 ) -> Option<PathValidity> {
-    let parse = |der| Some(x509_parser::parse_x509_certificate(der).ok()?.1);
     let end = |certificate: &X509Certificate<'_>| certificate.validity().not_after.timestamp();
-    let (leaf, others) = (
-        parse(leaf)?,
-        Vec::from_iter(others.into_iter().filter_map(parse)),
-    );
+    let (leaf, presented) = chain.split_first()?;
+    let leaf = parse(leaf.as_ref())?;
+    let presented = Vec::from_iter(presented.iter().filter_map(|der| parse(der.as_ref())));
+    let trusted = Vec::from_iter(trusted.iter().filter_map(|der| parse(der.as_ref())));
     let path = std::iter::successors(Some(&leaf), |child| {
-        let issuers = others.iter().filter(|other| has_issued(other, child));
-        let issuer = issuers.max_by_key(|issuer| end(issuer));
+        let intermediates = presented.iter().filter(|one| !has_issued(one, one));
+        let intermediates = intermediates.filter(|one| has_issued(one, child));
+        let all = presented
+            .iter()
+            .chain(&trusted)
+            .filter(|one| has_issued(one, child));
+        // A trusted root ends the path, also if the chain has a cross-signed version of it.
+        let roots = all.clone().filter(|one| has_issued(one, one));
+        let issuer = (roots.max_by_key(|one| end(one)))
+            .or_else(|| intermediates.max_by_key(|one| end(one)))
+            .or_else(|| all.max_by_key(|one| end(one)));
         issuer.filter(|_| !has_issued(child, child))
     });
     let path = Vec::from_iter(path.take(1 + ISSUERS_MAX));
@@ -58,6 +66,10 @@ pub fn path_validity<'a>(
             not_before: first_to_end.validity().not_before.timestamp(),
         }),
     })
+}
+
+fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    Some(x509_parser::parse_x509_certificate(der).ok()?.1)
 }
 
 /// Whether `child` names `issuer`, by its subject and, if both have one, by its key identifier.
@@ -116,7 +128,11 @@ mod tests {
     }
 
     fn of(leaf: &Made, others: &[&Made]) -> (i64, i64, Option<String>) {
-        let found = path_validity(&leaf.der, others.iter().map(|one| &one.der[..])).unwrap();
+        let found = path_validity(
+            &[&leaf.der],
+            &Vec::from_iter(others.iter().map(|one| &one.der)),
+        )
+        .unwrap();
         (
             found.not_before,
             found.not_after,
@@ -153,10 +169,21 @@ mod tests {
     }
 
     #[test]
+    fn presented_intermediate_counts_although_a_renewed_one_is_trusted() {
+        let root = issue("root", (2020, 2060), None);
+        let old = issue("middle", (2020, 2035), Some(&root));
+        let same_key = KeyPair::try_from(old.key.serialize_der()).unwrap();
+        let renewed = make("middle", (2020, 2050), same_key, Some(&root));
+        let leaf = issue("leaf", (2030, 2040), Some(&old));
+        let found = path_validity(&[&leaf.der, &old.der], &[&root.der, &renewed.der]);
+        assert_eq!(found.unwrap().not_after, start_of(2035));
+    }
+
+    #[test]
     fn period_is_not_reversed_if_the_ca_has_expired_before_it_signed() {
         let root = issue("root", (2020, 2025), None);
         let (start, end, _) = of(&issue("leaf", (2030, 2040), Some(&root)), &[&root]);
         assert_eq!((start, end), (start_of(2025) - 1, start_of(2025)));
-        assert_eq!(path_validity(b"junk", []), None);
+        assert_eq!(path_validity(&[b"junk"], &[b""]), None);
     }
 }

@@ -9,11 +9,11 @@ use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::plugin::plugin;
-use super::{CheckContext, READY_LIMIT};
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::zke::{Zke, node_name, pod_name, role, text_at};
 
-/// Number of Services for the connect string. An ensemble with observers or more voters uses two of them.
+/// Number of addresses among which the nodes are divided. A fourth combines all but the first.
 pub(super) const ADDRESSES: usize = 3;
 
 /// A ready endpoint of one of the connect string's Services.
@@ -71,20 +71,15 @@ pub(super) fn parse(connect_string: &str) -> Result<Vec<(&str, u16)>> {
     Ok(parsed)
 }
 
-/// Returns the number of addresses that the ensemble's connect string must have.
-fn address_count(zke: &Zke<'_>) -> Result<usize> {
-    let object = zke.get()?;
+/// Returns the resolved addresses of the connect string, in its order.
+pub(super) fn addresses(zke: &Zke<'_>) -> Result<Vec<SocketAddr>> {
+    let connect_string = connect_string(zke)?;
+    let (servers, object) = (parse(&connect_string)?, zke.get()?);
     let voters = object
         .pointer("/spec/voters/replicas")
         .and_then(Value::as_u64);
     let is_large = voters > Some(3) || object.pointer("/spec/observers").is_some();
-    Ok(if is_large { 2 } else { ADDRESSES })
-}
-
-/// Returns the resolved addresses of the connect string, in its order.
-pub(super) fn addresses(zke: &Zke<'_>) -> Result<Vec<SocketAddr>> {
-    let connect_string = connect_string(zke)?;
-    let (servers, count) = (parse(&connect_string)?, address_count(zke)?);
+    let count = if is_large { 2 } else { ADDRESSES };
     ensure!(
         servers.len() == count,
         "{connect_string} does not have {count} addresses"
@@ -148,46 +143,43 @@ pub(super) fn wait_endpoints(
 /// Waits until the operator has assigned each node's servers to an address, and checks that those addresses serve.
 pub(super) fn wait_serving(bench: &CheckContext<'_>) -> Result<()> {
     let zke = &bench.zke;
-    let count = address_count(zke)?;
     let used = bench.progress.wait("the connect string", READY_LIMIT, || {
-        Ok(assigned_services(&zke.pods()?, &endpoints(zke)?, count))
+        Ok(assigned_services(&zke.pods()?, &endpoints(zke)?))
     })?;
-    let connect_string = connect_string(zke)?;
-    let servers = parse(&connect_string)?;
-    for service in used.into_iter().take(count) {
-        let prefix = format!("{service}.");
-        let server = servers.iter().find(|(host, _)| host.starts_with(&prefix));
-        let (host, port) = server.with_context(|| format!("{connect_string} lacks {service}"))?;
-        ensure_serves(resolve(zke, host, *port)?)?;
+    connect_string(zke)?;
+    for service in used {
+        let address = connect::service(zke.kubectl, zke.namespace, &service, CLIENT_PORT)?;
+        ensure_serves(address)?;
     }
     Ok(())
 }
 
 /// Returns the Services in use once each node has one, shared with as few other nodes as possible. Servers that all run
 /// on one node must be behind all Services instead.
-fn assigned_services(
-    pods: &[Value],
-    endpoints: &[Endpoint],
-    count: usize,
-) -> PollResult<BTreeSet<String>> {
+fn assigned_services(pods: &[Value], endpoints: &[Endpoint]) -> PollResult<BTreeSet<String>> {
     let servers = pods.iter().filter(|pod| role(pod) != Some("backup"));
     let mut by_node = BTreeMap::<&str, BTreeSet<String>>::new();
-    let mut counts = Vec::new();
+    let (mut counts, mut combined) = (Vec::new(), BTreeSet::new());
     for pod in servers {
         let name = pod_name(pod);
         let own = endpoints.iter().filter(|endpoint| endpoint.pod == name);
-        let own: Vec<String> = own.map(|endpoint| endpoint.service.clone()).collect();
+        let own = own.map(|endpoint| endpoint.service.clone());
+        let (fourth, own): (Vec<_>, Vec<_>) = own.partition(|service| service.ends_with("-3"));
+        if fourth.is_empty() != own.iter().all(|service| service.ends_with("-0")) {
+            return PollResult::Waiting(format!("{name} is behind {own:?} and {fourth:?}"));
+        }
+        combined.extend(fourth);
         counts.push(own.len());
         by_node.entry(node_name(pod)).or_default().extend(own);
     }
     let (per_node, in_total) = match by_node.len() {
         0 | 1 => (ADDRESSES, ADDRESSES),
-        nodes => (1, nodes.min(count)),
+        nodes => (1, nodes.min(ADDRESSES)),
     };
     counts.extend(by_node.values().map(BTreeSet::len));
     let used: BTreeSet<String> = by_node.values().flatten().cloned().collect();
     match used.len() == in_total && counts.iter().all(|count| *count == per_node) {
-        true => PollResult::Done(used),
+        true => PollResult::Done(&used | &combined),
         false => PollResult::Waiting(format!("{by_node:?}")),
     }
 }

@@ -11,10 +11,11 @@ use crate::ensemble::validate::{ADDRESS_COUNT, ValidatedEnsemble};
 pub(super) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// The pod labels by which the Services of the connect string select their servers. See `routing.rs`.
-pub const ADDRESS_LABELS: [&str; ADDRESS_COUNT] = [
+pub const ADDRESS_LABELS: [&str; ADDRESS_COUNT + 1] = [
     "quorate.dev/connect-0",
     "quorate.dev/connect-1",
     "quorate.dev/connect-2",
+    "quorate.dev/connect-3",
 ];
 
 /// Label selector for the objects that the operator created, which limits its watches to them.

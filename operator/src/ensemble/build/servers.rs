@@ -14,6 +14,7 @@ use quorate_crd::{Spread, Template};
 use super::ClaimSettings;
 use super::labels;
 use super::labels::Role;
+use crate::ensemble::validate::ADDRESS_COUNT;
 use crate::ensemble::validate::observers::ObserverGroup;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
@@ -101,7 +102,8 @@ impl ServerGroup<'_> {
             Self::Backup => labels::pod(ensemble, Role::Backup, None),
         };
         if config_hash.contains(NODES_MARK) {
-            labels.extend(labels::ADDRESS_LABELS.map(|key| (key.to_owned(), "true".to_owned())));
+            let keys = labels::ADDRESS_LABELS.into_iter().take(ADDRESS_COUNT);
+            labels.extend(keys.map(|key| (key.to_owned(), "true".to_owned())));
         }
         labels
     }

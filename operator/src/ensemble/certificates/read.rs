@@ -160,8 +160,7 @@ fn read_leaf(
     let present = current_ca.and_then(|pem| CertificateDer::from_pem_slice(pem).ok());
     let annotations = secret.metadata.annotations.as_ref();
     let certificate = certificate_info(&own)?;
-    let mut path = parts.iter().chain(&authorities).map(AsRef::as_ref);
-    let path = (path.next()).and_then(|leaf| quorate_x509::path_validity(leaf, path));
+    let path = quorate_x509::path_validity(&parts, &authorities);
     Ok(Leaf {
         path: path.ok_or(SecretError::Validity)?,
         ca_count: authorities.len(),

@@ -45,7 +45,7 @@ pub(super) async fn apply_and_prune<M: Members>(
     let protected = protected_sets(observed);
     let mut wanted = desired_objects(persisted, pins);
     (wanted.observers).retain(|set| !protected.contains(set.name_any().as_str()));
-    let unlabelled = addresses::label_pods(client, ensemble, observed).await?;
+    let unlabelled = addresses::label_pods(client, namespace, observed).await?;
     if unlabelled.is_some() {
         // The Services might select no pod, and their connect string is published as soon as they exist.
         wanted.addresses.clear();

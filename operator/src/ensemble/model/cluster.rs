@@ -273,7 +273,7 @@ impl Cluster {
         let count = |resource: &str| self.store.all(resource).filter(is_owned).count();
         count("networkpolicies") == usize::from(!spec["networkPolicy"].is_null())
             && count("statefulsets") == 1 + zones + backups
-            && count("services") == 5 + zones + items(&spec["listeners"]).len()
+            && count("services") == 6 + zones + items(&spec["listeners"]).len()
             && count("poddisruptionbudgets")
                 == usize::from(voters > 1 || !spec["site"].is_null()) + usize::from(zones > 0)
     }

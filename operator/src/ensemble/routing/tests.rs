@@ -35,18 +35,20 @@ fn pods_of(observed: &mut Observed, id: u8) -> &mut BTreeMap<u8, ServerPod> {
 }
 
 /// Applies the labels, and returns the addresses of each node.
-fn settle(ensemble: &ValidatedEnsemble, observed: &mut Observed) -> BTreeMap<String, Addresses> {
-    for (pod, addresses) in relabelled(ensemble, &observed.clone()) {
+fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
+    for (pod, addresses) in relabelled(&observed.clone()) {
         let id = pod.parse().unwrap();
         pods_of(observed, id).get_mut(&id).unwrap().addresses = addresses;
     }
-    assert_eq!(relabelled(ensemble, observed), BTreeMap::new());
+    assert_eq!(relabelled(observed), BTreeMap::new());
     let mut nodes = BTreeMap::<String, Addresses>::new();
     for (_, pod) in observed.servers() {
+        let is_combined = pod.addresses.contains(&1) || pod.addresses.contains(&2);
+        assert_eq!(pod.addresses.contains(&COMBINED), is_combined);
         nodes
             .entry(pod.node.clone().unwrap())
             .or_default()
-            .extend(&pod.addresses);
+            .extend(pod.addresses.range(..COMBINED));
     }
     nodes
 }
@@ -57,11 +59,7 @@ fn placed(pods: &[(u8, &str)]) -> Vec<Vec<usize>> {
     for (id, node) in pods {
         start(&mut observed, *id, node);
     }
-    let ensemble = match pods.len() {
-        3 => valid(3),
-        _ => valid_with_observers(3),
-    };
-    settle(&ensemble, &mut observed)
+    settle(&mut observed)
         .into_values()
         .map(Vec::from_iter)
         .collect()
@@ -78,20 +76,10 @@ fn single_node_is_behind_all_addresses_and_three_nodes_behind_one_each() {
 fn two_nodes_of_a_zone_are_behind_both_addresses_of_a_larger_ensemble() {
     let voters = [(1, "a1"), (2, "b1"), (3, "c1")];
     let five = [&voters[..], &[(4, "b2"), (5, "c2")]].concat();
-    assert_eq!(placed(&five), [[0], [1], [0], [0], [1]]);
+    assert_eq!(placed(&five), [[0], [1], [0], [2], [0]]);
     let observers = [&voters[..], &[(32, "a2"), (33, "b1")]].concat();
-    assert_eq!(placed(&observers), [[0], [1], [1], [0]]);
-}
-
-#[test]
-fn third_address_gets_a_node_again_once_the_observers_are_removed() {
-    let mut observed = Observed::default();
-    for (id, node) in [(1, "a1"), (2, "b1"), (3, "c1")] {
-        start(&mut observed, id, node);
-    }
-    settle(&valid_with_observers(0), &mut observed);
-    let nodes = settle(&valid(3), &mut observed).into_values();
-    assert!(nodes.flatten().eq([0, 1, 2]));
+    assert_eq!(placed(&observers), [[0], [1], [1], [2]]);
+    assert_eq!(placed(&[(1, "b1"), (2, "a1"), (3, "a2")]), [[1], [0], [2]]);
 }
 
 #[test]
@@ -116,28 +104,32 @@ fn status_names_the_zones_whose_clients_leave() {
 }
 
 #[test]
-fn connect_string_has_two_addresses_with_observers_or_more_than_three_voters() {
-    for (ensemble, count) in [(valid(3), 3), (valid(5), 2), (valid_with_observers(0), 2)] {
+fn larger_ensemble_publishes_two_addresses_if_it_has_their_services() {
+    for (ensemble, foreign, expected) in [
+        (valid(3), "", "012"),
+        (valid(3), "demo-connect-1", "02"),
+        (valid(5), "", "03"),
+        (valid_with_observers(0), "", "03"),
+        (valid_with_observers(0), "demo-connect-3", "012"),
+    ] {
         let mut observed = healthy(&ensemble, 1);
         let services = ensemble.address_names().into_iter();
         observed.services = services.map(|name| (name, Exposure::default())).collect();
+        observed.services.remove(foreign);
+        observed.foreign = vec![format!("Service {foreign}")];
         let string = connect_strings(&ensemble, &observed)
             .unwrap()
             .plain
             .unwrap();
-        assert_eq!(string.split(',').count(), count);
-        observed.foreign = vec!["Service demo-connect-1".to_owned()];
-        let string = connect_strings(&ensemble, &observed)
-            .unwrap()
-            .plain
-            .unwrap();
-        assert!(string.starts_with("demo-connect-0") && !string.contains("connect-1"));
+        let hosts = string
+            .split(',')
+            .map(|host| &host["demo-connect-".len()..][..1]);
+        assert_eq!(hosts.collect::<String>(), expected);
     }
 }
 
 #[test]
 fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
-    let ensemble = valid_with_observers(3);
     for seed in 0..50 {
         let (mut dice, mut observed) = (SeededRng::new(seed), Observed::default());
         let mut before = BTreeMap::<String, Addresses>::new();
@@ -150,7 +142,7 @@ fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
                     dice.of(&["a1", "a2", "b1", "b2", "b3", "c1"]).unwrap(),
                 );
             }
-            let nodes = settle(&ensemble, &mut observed);
+            let nodes = settle(&mut observed);
             let used: BTreeSet<&Addresses> = nodes.values().collect();
             if nodes.len() > 1 {
                 assert!(
@@ -158,21 +150,20 @@ fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
                     "{seed}: {nodes:?}"
                 );
             }
-            // A node moves only if its zone or the ensemble would otherwise have a single address.
-            before.retain(|name, _| nodes.contains_key(name));
-            let is_uniform = |nodes: &BTreeMap<String, Addresses>, zone: &str| {
-                let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));
-                let addresses = Vec::from_iter(of_zone.map(|(_, addresses)| addresses));
-                addresses.len() > 1 && addresses.iter().all(|one| *one == addresses[0])
+            // A node moves only if a zone would otherwise lose its clients, or an address would have no node.
+            let is_sound = |nodes: &BTreeMap<String, Addresses>| {
+                let is_local = |zone: &&str| {
+                    let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));
+                    let sides = Vec::from_iter(of_zone.map(|(_, one)| one.contains(&0)));
+                    sides.len() < 2 || (sides.contains(&true) && sides.contains(&false))
+                };
+                let used: BTreeSet<&Addresses> = nodes.values().collect();
+                ["", "a", "b", "c"].iter().all(is_local) && used.len() == nodes.len().min(3)
             };
-            let zones = ["", "a", "b", "c"];
-            let is_local = zones.iter().all(|zone| !is_uniform(&nodes, zone));
-            assert!(is_local, "{seed}: {nodes:?}");
-            if before.len() > 1 && zones.iter().all(|zone| !is_uniform(&before, zone)) {
-                assert!(
-                    before.iter().all(|(name, old)| nodes[name] == *old),
-                    "{seed}: {nodes:?}"
-                );
+            assert!(is_sound(&nodes), "{seed}: {nodes:?}");
+            before.retain(|name, _| nodes.contains_key(name));
+            if before.len() > 2 && is_sound(&before) && before.len() == nodes.len() {
+                assert_eq!(before, nodes, "{seed}");
             }
             before = nodes;
         }

@@ -7,7 +7,7 @@ use super::ValidatedEnsemble;
 use super::observers::ObserverGroup;
 use super::tls::CertificateSource;
 
-/// Number of Services for the connect string.
+/// Number of addresses among which the nodes are divided. One more combines all but the first.
 pub(in crate::ensemble) const ADDRESS_COUNT: usize = 3;
 
 /// Name of the container that runs the server.
@@ -144,10 +144,10 @@ impl ValidatedEnsemble {
         format!("{}-client", self.name)
     }
 
-    /// Names of the Services in the connect string.
+    /// Names of the Services for the connect strings.
     pub fn address_names(&self) -> Vec<String> {
         let name = |index| format!("{}-{index}", self.connect_name());
-        (0..ADDRESS_COUNT).map(name).collect()
+        (0..=ADDRESS_COUNT).map(name).collect()
     }
 
     /// Name of the ConfigMap with the connect strings.
