@@ -45,7 +45,7 @@ pub const STAGES: &[Stage] = stages! {
     "long/upgrades": "e2e-long" "1" "" "released" "chart_upgrades" "sites::upgrade";
     "long/faults": "e2e-long" "1" "" "node_loss" "idle" "sessions" "voter_replacement" "volume_loss" "operators";
     "long/operator": "e2e-long" "1" "" "failpoints" "api_errors" "random_scaling" "steady_state";
-    "long/restarts": "e2e-long" "1" "" "repeated_restarts" "rebalancing";
+    "long/restarts": "e2e-long" "1" "" "repeated_restarts" "rebalancing" "lag" "default_clients";
     "long/features": "e2e-long" "1" "" "tls" "hardened" "issuers" "traces" "tenants" "docs";
     "long/backups": "e2e-long" "1" "" "disaster_recovery" "subtree";
     "long/migration": "e2e-long" "1" "" "migration";
