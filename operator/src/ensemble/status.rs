@@ -308,39 +308,43 @@ pub async fn write(
     name: &str,
     status: &ZkEnsembleStatus,
 ) -> Result<Option<ZkEnsemble>, ReconcileError> {
-    match patch(client, object, namespace, name, status).await {
-        // An older CRD lacks the connect strings, which the ConfigMap has too.
-        Err(error)
-            if error.is_crd_outdated()
-                && (status.connect_string.is_some() || status.tls_connect_string.is_some()) =>
-        {
-            let status = ZkEnsembleStatus {
-                connect_string: None,
-                tls_connect_string: None,
-                ..status.clone()
-            };
-            Box::pin(write(client, object, namespace, name, &status)).await
+    let mut status = status.clone();
+    let mut omissions = OMISSIONS.iter();
+    loop {
+        let written = patch(client, object, namespace, name, &status).await;
+        if !written.as_ref().is_err_and(ReconcileError::is_crd_outdated) {
+            return written;
         }
-        // An older CRD lacks `status.ownsVolumes`, which only the chart's admission policy reads.
-        Err(error) if error.is_crd_outdated() && status.owns_volumes => {
-            let status = ZkEnsembleStatus {
-                owns_volumes: false,
-                ..status.clone()
-            };
-            Box::pin(write(client, object, namespace, name, &status)).await
+        let before = status.clone();
+        let has_omitted = omissions.any(|omit| {
+            omit(&mut status);
+            status != before
+        });
+        if !has_omitted {
+            return written;
         }
-        // An older CRD lacks `status.peerTls`. Retry without the field: such a CRD allows no change of `tls.peer.mode`,
-        // so it is not needed.
-        Err(error) if error.is_crd_outdated() && status.peer_tls.is_some() => {
-            let status = ZkEnsembleStatus {
-                peer_tls: None,
-                ..status.clone()
-            };
-            patch(client, object, namespace, name, &status).await
-        }
-        written => written,
     }
 }
+
+/// Removes the fields that earlier CRDs lack, newest first. The operator can work without each of them.
+const OMISSIONS: [fn(&mut ZkEnsembleStatus); 4] = [
+    // These are reports. Without the record of lagging voters, the lag itself stands for its duration.
+    |status| {
+        status.lagging_voters.clear();
+        if let Some(backup) = &mut status.backup {
+            backup.last_gap = None;
+        }
+        for zone in status.observers.iter_mut().flat_map(|all| &mut all.zones) {
+            zone.remote_clients = None;
+        }
+    },
+    // The ConfigMap has them too.
+    |status| (status.connect_string, status.tls_connect_string) = (None, None),
+    // Only the chart's admission policy reads it.
+    |status| status.owns_volumes = false,
+    // Such a CRD allows no change of `tls.peer.mode`.
+    |status| status.peer_tls = None,
+];
 
 async fn patch(
     client: &Client,

@@ -217,3 +217,46 @@ fn blocked_ensemble_keeps_its_operation_except_for_an_overdue_start() {
         assert_eq!(status.operation.is_some(), is_kept, "{kind} {age_s}");
     }
 }
+
+#[tokio::test]
+async fn status_is_written_without_the_reports_that_an_older_crd_lacks() {
+    use kube::client::Body;
+    use serde_json::{Value, json};
+
+    let server = tower::service_fn(async |request: hyper::Request<Body>| {
+        let body = request.into_body().collect_bytes().await.unwrap();
+        let text = String::from_utf8_lossy(&body);
+        let unknown = ["laggingVoters", "lastGap", "remoteClients"];
+        let (code, reply) = if unknown.iter().any(|field| text.contains(field)) {
+            let message = "field not declared in schema";
+            (
+                500,
+                json!({"status": "Failure", "code": 500, "message": message}),
+            )
+        } else {
+            let mut object = json!(ensemble(3));
+            object["status"] = serde_json::from_str::<Value>(&text).unwrap()["status"].take();
+            (200, object)
+        };
+        let reply = Body::from(reply.to_string().into_bytes());
+        hyper::Response::builder().status(code).body(reply)
+    });
+    let time = "2027-01-01T00:00:00Z";
+    let zone = json!({"name": "a", "idBase": 32, "desired": 1, "current": 1, "ready": 1, "remoteClients": "why"});
+    let mut status = json!({
+        "connectString": "a:2181",
+        "laggingVoters": [{"serverId": 1, "since": time}],
+        "backup": quorate_crd::BackupStatus::default(),
+        "observers": ObserverCounts::default(),
+    });
+    status["backup"]["lastGap"] = json!({"from": time, "until": time, "foundAt": time});
+    status["observers"]["zones"] = json!([zone]);
+    let (client, status) = (
+        Client::new(server, "default"),
+        serde_json::from_value(status).unwrap(),
+    );
+    let written = write(&client, &ensemble(3), "default", "demo", &status).await;
+    let written = written.unwrap().unwrap().status.unwrap();
+    assert_eq!(written.connect_string.as_deref(), Some("a:2181"));
+    assert_eq!(written.observers.unwrap().zones[0].ready, 1);
+}

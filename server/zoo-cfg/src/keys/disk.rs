@@ -19,7 +19,8 @@ pub(super) const DISK: &[Key] = &[
         .doc("`true`: start from a log without a snapshot, as after an upgrade from 3.4"),
     key("snapshotSizeFactor", Prefixed, custom("fraction", "0.33"))
         .doc("a lagging server is synchronized from the log if the missing records are at most this fraction of the \
-             snapshot's size, and otherwise with a snapshot. Below 0: always a snapshot"),
+             snapshot's size, and otherwise with a snapshot. A server with a backup agent \
+             [has no such limit](backups.md#gaps). Below 0: always a snapshot"),
     key("preAllocSize", Prefixed, raised(65_536, 0, i64::MAX))
         .doc("KB by which log files grow"),
     key("leader.maxConcurrentSnapSyncs", Prefixed, raised(10, 1, INT_MAX))
