@@ -242,7 +242,7 @@ crds: build
     {{ QUORATE_OPERATOR_BIN }} api-reference > docs/reference/api.md
     {{ QUORATE_OPERATOR_BIN }} reason-reference > docs/operate/conditions.md
 
-# Build the images for this machine's architecture as archives; `--push REGISTRY` pushes them.
+# Build the images for this machine's architecture as archives, on Linux with a static libc; `--push REGISTRY` pushes them.
 [group('releases')]
 images *args: _xtask
     {{ xtask }} images --out {{ target }}/images {{ args }}
@@ -263,6 +263,10 @@ machines-test: build _latest-release (_as-root "the tests of the manual for mach
 # Run each drop-in image's scripts and server in its root file system.
 [group('releases')]
 drop-in-test: binaries (_as-root "the tests of the drop-in images" (optimized + " " + nextest + " --test drop_in --no-capture"))
+
+# Build the Dockerfile on a private Docker engine, and run the manual's Docker commands.
+[group('releases')]
+docker-test: build (_as-root "the tests on a Docker engine" (nextest + " --test docker --no-capture"))
 
 # Write the bills of materials of the released binaries to sbom/ in the target directory.
 [group('releases')]

@@ -1,19 +1,21 @@
-# Three servers, built from this checkout. Needs Docker Compose 2.23.1 or newer.
+# Three servers, built from this checkout. Needs Docker Compose 2.23.1 or newer. The first start compiles for some minutes.
 #
 #   docker compose -f examples/compose.yaml up --wait
 #   docker compose -f examples/compose.yaml exec quorate-1 /quorate ensemble
 #
-# Clients on this machine connect to 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183. The page is http://127.0.0.1:8081.
+# Clients on this machine connect to 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183. The page is http://127.0.0.1:8081/ui.
 name: quorate
 
 x-server: &server
   build: ..
   # The server id is the number at the end of QUORATE_POD_NAME, plus the base.
-  command: [serve, /conf/zoo.cfg, --id-base, "0"]
-  configs: [{source: zoo.cfg, target: /conf/zoo.cfg}]
+  command: [serve, /conf/ensemble.cfg, --id-base, "0"]
+  # Not at the image's /conf/zoo.cfg: without the mount, that file would start three independent servers.
+  configs: [{source: zoo.cfg, target: /conf/ensemble.cfg}]
   restart: unless-stopped
+  # Unlike the image's check, this one needs a quorum, so that `--wait` waits for it.
   healthcheck:
-    test: [CMD, /quorate, container, status, /conf/zoo.cfg]
+    test: [CMD, /quorate, container, status, /conf/ensemble.cfg]
     interval: 5s
 
 services:
@@ -45,5 +47,8 @@ configs:
       server.1=quorate-1:2888:3888
       server.2=quorate-2:2888:3888
       server.3=quorate-3:2888:3888
+      quorate.page.url.1=http://127.0.0.1:8081/ui
+      quorate.page.url.2=http://127.0.0.1:8082/ui
+      quorate.page.url.3=http://127.0.0.1:8083/ui
 
 volumes: {quorate-1: {}, quorate-2: {}, quorate-3: {}}

@@ -7,9 +7,13 @@ if [[ $step = run || $step = configure ]]; then
     /quorate container configure confluent
 fi
 if [[ $step = run || $step = ensure ]]; then
-    for directory in /var/lib/zookeeper/data /var/lib/zookeeper/log; do
-        if [[ ! -w $directory ]]; then
-            echo "user $EUID cannot write to $directory; change the owner of its volume" >&2
+    for directory in /var/lib/zookeeper/{data,log}{,/version-2}; do
+        if [[ -e $directory && ! -w $directory ]]; then
+            owner=$(stat -c %u "$directory")
+            remedy="set \`user: root\` (--user root, runAsUser: 0), as Confluent's images before 6.0 did"
+            [[ $owner = 0 && $EUID != 0 ]] || remedy="mount it read-write, and run the container as that user"
+            echo "user $EUID cannot write to $directory, which belongs to user $owner: $remedy," \
+                "or give the volume to user $EUID with \`chown -R $EUID\`" >&2
             exit 1
         fi
     done

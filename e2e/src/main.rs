@@ -183,9 +183,6 @@ enum ImageJob {
         /// One word of the image's command; repeat the option for more. Defaults to the binary.
         #[arg(long, allow_hyphen_values = true)]
         entrypoint: Vec<String>,
-        /// Bill of materials (SBOM) to add to the image.
-        #[arg(long)]
-        sbom: Option<PathBuf>,
         /// The archive to write.
         #[arg(long)]
         out: PathBuf,
@@ -283,14 +280,12 @@ fn run_image(progress: &Progress, job: ImageJob) -> Result<()> {
             binary,
             reference,
             entrypoint,
-            sbom,
             out,
         } => {
             let image = Image {
                 binary,
                 reference,
                 entrypoint,
-                sbom,
             };
             println!("sha256:{}", image::write(&image, &out)?);
         }

@@ -64,9 +64,14 @@ pub const PROVISIONER: &str = "quorate.dev/directory";
 pub fn ensure(progress: &Progress, layout: &Layout) -> Result<PathBuf> {
     if let Some(kubeconfig) = foreign_kubeconfig(layout) {
         tools::clients::install(progress)?;
-        control_plane::is_ready(&tools::kubectl()?, &kubeconfig)
-            .with_context(|| format!("KUBECONFIG is {}", kubeconfig.display()))?;
-        progress.say("using the cluster that KUBECONFIG names");
+        control_plane::is_ready(&tools::kubectl()?, &kubeconfig).with_context(|| {
+            match kubeconfig == kind::kubeconfig(layout) {
+                true => "the demo's kind cluster does not answer; `./run demo-down` removes it"
+                    .to_owned(),
+                false => format!("KUBECONFIG is {}", kubeconfig.display()),
+            }
+        })?;
+        progress.say(format!("using the cluster of {}", kubeconfig.display()));
         return Ok(kubeconfig);
     }
     require_root()?;

@@ -28,8 +28,6 @@ pub struct Image {
     pub reference: String,
     /// The entrypoint. If empty, the binary runs without arguments.
     pub entrypoint: Vec<String>,
-    /// A software bill of materials. It is copied to the image's root directory under the same file name.
-    pub sbom: Option<PathBuf>,
 }
 
 /// Writes `image` to `out` and returns the digest of its config, which is the image id.
@@ -55,15 +53,7 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
         true => shared_libraries(&image.binary)?,
         false => Vec::new(),
     };
-    let sbom = match &image.sbom {
-        Some(file) => Some((file_name(file)?, read(file)?)),
-        None => None,
-    };
     let mut files = vec![(name, 0o755, binary.as_slice())];
-    files.extend(
-        sbom.iter()
-            .map(|(name, content)| (*name, 0o644, content.as_slice())),
-    );
     for (path, content) in &libraries {
         files.push((path.trim_start_matches('/'), 0o755, content));
     }
@@ -215,7 +205,6 @@ mod tests {
             binary,
             reference: reference.to_owned(),
             entrypoint: Vec::new(),
-            sbom: None,
         }
     }
 
@@ -234,23 +223,6 @@ mod tests {
     fn first_layer(files: &std::collections::BTreeMap<String, Vec<u8>>) -> &[u8] {
         let manifest: Value = serde_json::from_slice(&files["manifest.json"]).unwrap();
         &files[manifest[0]["Layers"][0].as_str().unwrap()]
-    }
-
-    #[test]
-    fn image_layer_contains_sbom_file_next_to_binary() {
-        let directory = tempfile::tempdir().unwrap();
-        let sbom = directory.path().join("hello.cdx.json");
-        fs::write(&sbom, b"{}").unwrap();
-        let image = Image {
-            sbom: Some(sbom),
-            ..image(directory.path(), "hello:1")
-        };
-        let out = directory.path().join("image.tar");
-        write(&image, &out).unwrap();
-        let files = files_in(&fs::read(&out).unwrap());
-        let layer = first_layer(&files);
-        let names: Vec<_> = files_in(layer).into_keys().collect();
-        assert_eq!(names, ["hello", "hello.cdx.json"]);
     }
 
     #[test]

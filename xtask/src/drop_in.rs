@@ -3,22 +3,25 @@
 //! The images share two layers: a few Debian packages, and the server. A third layer has the scripts and directories of
 //! the original. Each original needs its own image because of its `VOLUME` declarations: a missing volume would lose
 //! data when a container is recreated, and an extra one would hide a directory of a mounted volume.
+//!
+//! The `Dockerfile` copies these files and repeats the settings. `./run docker-test` compares the results.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use quorate_testkit::docs::root;
 use quorate_testkit::image;
 use quorate_testkit::shell;
 use serde_json::{Value, json};
-use tar::{Builder, EntryType, Header};
+
+use crate::layer::Layer;
 
 const SUITE: &str = "bookworm";
 
 /// Debian packages with the tools that the original images' Helm charts and health checks call.
-const PACKAGES: &str = "bash,ca-certificates,coreutils,curl,debianutils,diffutils,findutils,gosu,grep,gzip,hostname,libc-bin,mawk,netcat-openbsd,openssl,procps,sed,tar,util-linux,wget";
+pub const PACKAGES: &str = "bash,ca-certificates,coreutils,curl,debianutils,diffutils,findutils,gosu,grep,gzip,hostname,libc-bin,mawk,netcat-openbsd,openssl,procps,sed,tar,util-linux,wget";
 
 /// mmdebstrap hook that records the packages for vulnerability scanners, creates command symlinks and the CA bundle, and removes
 /// documentation and files copied from the build host.
@@ -26,7 +29,7 @@ const EXTRACT_HOOK: &str = r#"set -e; cd "$1"; mkdir -p var/lib/dpkg/status.d
 for p in var/cache/apt/archives/*.deb; do dpkg-deb -f "$p" > "var/lib/dpkg/status.d/$(dpkg-deb -f "$p" Package)"; done
 ln -s bash bin/sh; ln -s nc.openbsd bin/nc; ln -s mawk usr/bin/awk; ln -s which.debianutils usr/bin/which
 cat usr/share/ca-certificates/mozilla/*.crt > etc/ssl/certs/ca-certificates.crt
-rm -rf etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
+rm -rf etc/apt/sources.list* etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
 
 /// The definition of one image that is a drop-in replacement for a third-party ZooKeeper image.
 #[derive(Debug)]
@@ -194,14 +197,12 @@ pub struct Base {
 
 impl Base {
     /// Builds the shared layers for the architecture of the static binary `server`. The Debian packages are only
-    /// extracted, never executed.
+    /// extracted, never executed. They come from the mirrors in the file `apt_sources`, or else from Debian's.
     ///
     /// # Errors
     /// Fails if the binary cannot be read, or if mmdebstrap is missing or fails.
-    pub fn new(server: &Path) -> Result<Self> {
-        let binary =
-            fs::read(server).with_context(|| format!("cannot read {}", server.display()))?;
-        let architecture = image::architecture(&binary).context("the server is no Linux binary")?;
+    pub fn new(server: &Path, apt_sources: Option<&Path>) -> Result<Self> {
+        let (server, architecture) = Layer::of_binary("quorate", server)?;
         let out = tempfile::Builder::new().suffix(".tar").tempfile()?;
         let mut command = Command::new("mmdebstrap");
         command.args(["--quiet", "--variant=extract", "--mode=chrootless"]);
@@ -212,24 +213,12 @@ impl Base {
             format!("--include={PACKAGES}"),
             format!("--extract-hook={EXTRACT_HOOK}"),
         ]);
-        shell::run(
-            command
-                .arg(SUITE)
-                .arg(out.path())
-                .env("SOURCE_DATE_EPOCH", "0"),
-        )?;
-        let mut layer = Builder::new(Vec::new());
-        add_file(&mut layer, "quorate", 0o755, &binary)?;
-        add_file(
-            &mut layer,
-            "quorate.cdx.json",
-            0o644,
-            crate::sbom::generate("quorate")?.as_bytes(),
-        )?;
+        command.arg(SUITE).arg(out.path()).args(apt_sources);
+        shell::run(command.env("SOURCE_DATE_EPOCH", "0"))?;
         Ok(Self {
             architecture,
             debian: fs::read(out.path())?,
-            server: layer.into_inner()?,
+            server,
         })
     }
 
@@ -238,57 +227,50 @@ impl Base {
     /// # Errors
     /// Fails if a script cannot be read or `out` cannot be written.
     pub fn write(&self, flavor: &Flavor, reference: &str, out: &Path) -> Result<()> {
-        let mut layer = Builder::new(Vec::new());
-        for directory in flavor.directories {
-            // Writable by group 0, the group of the arbitrary user ids that platforms such as OpenShift assign.
-            let mut header = header(0o775, 0);
-            header.set_entry_type(EntryType::Directory);
-            header.set_uid(flavor.uid);
-            layer.append_data(&mut header, directory, std::io::empty())?;
+        let layers = [self.debian.as_slice(), &self.server, &flavor.layer()?];
+        let settings = (flavor.settings)();
+        image::write_layers(reference, self.architecture, &settings, &layers, out).map(drop)
+    }
+
+    /// Unpacks the root file system of `flavor` into `directory`. The owners of the files need root.
+    ///
+    /// # Errors
+    /// Fails if a script cannot be read, or if tar fails.
+    pub fn unpack(&self, flavor: &Flavor, directory: &Path) -> Result<()> {
+        fs::create_dir_all(directory)?;
+        for layer in [&self.debian, &self.server, &flavor.layer()?] {
+            let archive = tempfile::NamedTempFile::new()?;
+            fs::write(&archive, layer)?;
+            let mut tar = Command::new("tar");
+            // The runtime provides the devices, which a rootless build could not create.
+            tar.args(["--numeric-owner", "--exclude=./dev/*", "-xf"]);
+            shell::run(tar.arg(archive.path()).arg("-C").arg(directory))?;
         }
-        for (path, script) in flavor.scripts.iter().chain(&COMMON_SCRIPTS) {
-            let script = fs::read(root().join("deploy/drop-in").join(script))?;
-            add_file(&mut layer, path, 0o755, &script)?;
-        }
-        for (path, target) in (flavor.links)() {
-            let mut header = header(0o777, 0);
-            header.set_entry_type(EntryType::Symlink);
-            layer.append_link(&mut header, path, target)?;
-        }
-        let uid = flavor.uid;
-        let users = format!(
-            "root:x:0:0::/root:/bin/bash\nzookeeper:x:{uid}:0::/:/bin/bash\nappuser:x:1000:1000::/home/appuser:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n"
-        );
-        add_file(&mut layer, "etc/passwd", 0o644, users.as_bytes())?;
-        add_file(
-            &mut layer,
-            "etc/group",
-            0o644,
-            b"root:x:0:\nzookeeper:x:1000:\nappuser:x:1000:\nnogroup:x:65534:\n",
-        )?;
-        let layers = [self.debian.as_slice(), &self.server, &layer.into_inner()?];
-        image::write_layers(
-            reference,
-            self.architecture,
-            &(flavor.settings)(),
-            &layers,
-            out,
-        )?;
         Ok(())
     }
 }
 
-fn header(mode: u32, len: u64) -> Header {
-    let mut header = Header::new_ustar();
-    header.set_mode(mode);
-    header.set_size(len);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_mtime(0);
-    header
-}
-
-fn add_file(layer: &mut Builder<Vec<u8>>, path: &str, mode: u32, content: &[u8]) -> Result<()> {
-    let mut header = header(mode, u64::try_from(content.len())?);
-    Ok(layer.append_data(&mut header, path, content)?)
+impl Flavor {
+    fn layer(&self) -> Result<Vec<u8>> {
+        let mut layer = Layer::new();
+        let uid = self.uid;
+        for directory in self.directories {
+            // Writable by group 0, the group of the arbitrary user ids that platforms such as OpenShift assign.
+            layer.directory(directory, 0o775, uid, 0)?;
+        }
+        for (path, script) in self.scripts.iter().chain(&COMMON_SCRIPTS) {
+            let script = fs::read(root().join("deploy/drop-in").join(script))?;
+            layer.file(path, 0o755, &script)?;
+        }
+        for (path, target) in (self.links)() {
+            layer.link(&path, target)?;
+        }
+        let users = format!(
+            "root:x:0:0::/root:/bin/bash\nzookeeper:x:{uid}:0::/:/bin/bash\nappuser:x:1000:1000::/home/appuser:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n"
+        );
+        layer.file("etc/passwd", 0o644, users.as_bytes())?;
+        let groups = b"root:x:0:\nzookeeper:x:1000:\nappuser:x:1000:\nnogroup:x:65534:\n";
+        layer.file("etc/group", 0o644, groups)?;
+        layer.finish()
+    }
 }

@@ -4,6 +4,8 @@ pub mod crates;
 pub mod docs;
 pub mod drop_in;
 pub mod full_tier;
+pub mod image;
+mod layer;
 pub mod modules;
 pub mod release;
 pub mod sbom;

@@ -6,6 +6,7 @@ use anyhow::Result;
 use clap::Parser;
 use quorate_testkit::progress::Progress;
 use xtask::docs::{self, DOCS};
+use xtask::drop_in::{Base, FLAVORS};
 use xtask::{full_tier, release, sbom};
 
 /// Builds releases, SBOMs and the documentation book, and runs the full tier of tests.
@@ -15,6 +16,18 @@ enum Job {
     Release(release::Release),
     /// Write the images for this machine's architecture as archives, and optionally push them.
     Images(release::Images),
+    /// Write the root file system of each drop-in image, for the Dockerfile.
+    DropInFiles {
+        /// The static binary of the server.
+        #[arg(long)]
+        server: PathBuf,
+        /// A file of apt that names the mirrors of Debian.
+        #[arg(long)]
+        apt_sources: PathBuf,
+        /// The directory that gets one subdirectory for each image.
+        #[arg(long)]
+        out: PathBuf,
+    },
     /// Build the static kubectl plugin for this machine's architecture, with its checksum.
     Plugin {
         /// The directory to write to.
@@ -42,6 +55,16 @@ fn main() -> Result<()> {
     match Job::parse() {
         Job::Release(release) => release.run(&progress),
         Job::Images(images) => images.run(&progress),
+        Job::DropInFiles {
+            server,
+            apt_sources,
+            out,
+        } => {
+            let base = Base::new(&server, Some(&apt_sources))?;
+            FLAVORS
+                .iter()
+                .try_for_each(|flavor| base.unpack(flavor, &out.join(flavor.name)))
+        }
         Job::Plugin { out } => release::plugin(&progress, &out),
         Job::Sbom { out } => sbom::RELEASED
             .iter()

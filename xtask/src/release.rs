@@ -168,7 +168,7 @@ impl Images {
             Ok(())
         };
         if self.drop_in {
-            let base = Base::new(&binaries.path(SERVER))?;
+            let base = Base::new(&binaries.path(SERVER), None)?;
             return FLAVORS.iter().try_for_each(|flavor| {
                 publish(flavor.name, &|reference, out| {
                     base.write(flavor, reference, out)

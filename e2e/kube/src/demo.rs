@@ -25,11 +25,10 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// # Errors
 /// When a step fails; the text says which.
 pub fn up(progress: &Progress, layout: Layout) -> Result<()> {
-    if !kubeconfig(&layout).exists()
-        && cluster::foreign_kubeconfig(&layout).is_none()
-        && kind::is_available()
-    {
-        kind::create(progress, &layout)?;
+    let (chosen, own_kind) = (kubeconfig(&layout), kind::kubeconfig(&layout));
+    let has_no_cluster = chosen == layout.kubeconfig() && !chosen.exists();
+    if chosen == own_kind || has_no_cluster && kind::is_available() {
+        kind::ensure(progress, &layout)?;
     }
     let guard = |layout: &Layout| ownership::check_free_for_demo(layout, NAMESPACE);
     let PreparedCluster { kubectl, .. } = prepare(progress, layout, guard)?;

@@ -61,7 +61,6 @@ fn load_as(progress: &Progress, layout: &Layout, binary: &Path, reference: &str)
         binary: binary.to_owned(),
         reference: reference.to_owned(),
         entrypoint: Vec::new(),
-        sbom: None,
     };
     image::write(&image, &archive)?;
     cluster::load_image(progress, layout, &archive)

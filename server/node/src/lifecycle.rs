@@ -4,6 +4,7 @@ pub mod check;
 pub mod dev;
 mod drain;
 mod exit_delay;
+pub mod health;
 pub(crate) mod peer_config;
 pub mod reload;
 pub mod serve;

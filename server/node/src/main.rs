@@ -3,15 +3,15 @@
 mod allocator;
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use quorate_admin::token;
 use quorate_drop_in::Container;
 use quorate_observability::version;
 use quorate_process::shutdown::exit_code;
-use quorate_server::lifecycle::{check, dev, serve};
+use quorate_server::lifecycle::{check, dev, health, serve};
 use quorate_server::log_targets;
 use quorate_settings::PodIdentity;
 use quorate_subcommands::backup::{self, Backup, RestoreArguments};
@@ -74,28 +74,12 @@ enum Command {
         /// Client port of the first server; the others use the next ports
         #[arg(long, default_value_t = 2181)]
         port: u16,
+        /// Accept clients and admin requests from other hosts, without a login. The image sets this
+        #[arg(long, env = "QUORATE_DEV_ALL_INTERFACES")]
+        all_interfaces: bool,
     },
     /// Run a server in the foreground
-    Serve {
-        /// Path of zoo.cfg
-        config: PathBuf,
-        /// Name of the pod; the server id is its ordinal plus --id-base
-        #[arg(long, env = "QUORATE_POD_NAME", requires = "id_base")]
-        pod_name: Option<String>,
-        /// Server id of the pod with ordinal 0
-        #[arg(long, env = "QUORATE_ID_BASE")]
-        id_base: Option<i64>,
-        /// DNS name or address by which other servers reach this pod. A server that is not a member yet
-        /// joins with it, and has no vote until a reconfiguration adds it. {id} stands for the server id
-        #[arg(long, env = "QUORATE_POD_HOST", requires = "pod_name")]
-        pod_host: Option<String>,
-        /// Run this server as an observer, which has no vote unless a reconfiguration gives it one
-        #[arg(long, env = "QUORATE_OBSERVER", requires = "pod_host")]
-        observer: bool,
-        /// Start no server and change no file: print what carries over from ZooKeeper, what is ignored and what blocks
-        #[arg(long)]
-        check: bool,
-    },
+    Serve(ServeArguments),
     /// Print the status of a running server as JSON
     Status {
         /// URL of the server's admin port
@@ -139,14 +123,59 @@ enum Command {
     Restore(RestoreArguments),
     /// Rehearse a recovery: start an isolated copy, check it, and print the recovery time and point
     Drill(DrillArguments),
-    /// Commands for the scripts of the drop-in images
+    /// Commands for the health checks and scripts of the images
     #[command(subcommand)]
-    Container(Container),
+    Container(ContainerCommand),
     /// Print a script that completes these commands in a shell
     Completion {
         /// The shell that will run the script
         shell: clap_complete::Shell,
     },
+}
+
+#[derive(Debug, Args)]
+struct ServeArguments {
+    /// Path of zoo.cfg
+    config: PathBuf,
+    /// Name of the pod; the server id is its ordinal plus --id-base
+    #[arg(long, env = "QUORATE_POD_NAME", requires = "id_base")]
+    pod_name: Option<String>,
+    /// Server id of the pod with ordinal 0
+    #[arg(long, env = "QUORATE_ID_BASE")]
+    id_base: Option<i64>,
+    /// DNS name or address by which other servers reach this pod. A server that is not a member yet
+    /// joins with it, and has no vote until a reconfiguration adds it. {id} stands for the server id
+    #[arg(long, env = "QUORATE_POD_HOST", requires = "pod_name")]
+    pod_host: Option<String>,
+    /// Run this server as an observer, which has no vote unless a reconfiguration gives it one
+    #[arg(long, env = "QUORATE_OBSERVER", requires = "pod_host")]
+    observer: bool,
+    /// Start no server and change no file: print what carries over from ZooKeeper, what is ignored and what blocks
+    #[arg(long)]
+    check: bool,
+    /// Exit when standard input closes, which ends a server of `quorate dev` with its parent
+    #[arg(long, hide = true)]
+    exit_with_stdin: bool,
+}
+
+impl ServeArguments {
+    fn pod(&self) -> Option<PodIdentity> {
+        let pod = PodIdentity {
+            name: self.pod_name.clone()?,
+            id_base: self.id_base?,
+            host: self.pod_host.clone(),
+            observes: self.observer,
+        };
+        Some(pod.with_id_in_host())
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum ContainerCommand {
+    /// Check that the servers of this container's command respond on their client ports, with or without a quorum
+    Health,
+    #[command(flatten)]
+    DropIn(Container),
 }
 
 fn main() -> ExitCode {
@@ -155,26 +184,8 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let format = arguments.log_format;
     let code = match arguments.command {
-        Command::Serve {
-            config,
-            pod_name,
-            id_base,
-            pod_host,
-            observer,
-            check,
-        } => {
-            let pod = pod_name.zip(id_base).map(|(name, id_base)| PodIdentity {
-                name,
-                id_base,
-                host: pod_host,
-                observes: observer,
-            });
-            let pod = pod.map(PodIdentity::with_id_in_host);
-            if check {
-                return check::run(&config, pod.as_ref());
-            }
-            run_server(format, &config, pod.as_ref())
-        }
+        Command::Serve(what) if what.check => return check::run(&what.config, what.pod().as_ref()),
+        Command::Serve(what) => run_server(format, &what),
         Command::Cli { words } => {
             // Log only warnings, so that log lines do not clutter the command's output.
             let _log = format.start(&Levels::warn());
@@ -192,7 +203,8 @@ fn main() -> ExitCode {
             let _log = format.start(&Levels::warn());
             backup::restore(what)
         }
-        Command::Container(what) => {
+        Command::Container(ContainerCommand::Health) => report(check_health()),
+        Command::Container(ContainerCommand::DropIn(what)) => {
             let _log = format.start(&Levels::info());
             report(quorate_drop_in::run(&what))
         }
@@ -208,17 +220,27 @@ fn main() -> ExitCode {
         Command::AdminToken { data_dir } => {
             report(token::read(&data_dir).map(|token| println!("{token}")))
         }
-        Command::Dev { servers, dir, port } => report(dev::run(servers, &dir, port)),
+        Command::Dev {
+            servers,
+            dir,
+            port,
+            all_interfaces,
+        } => report(dev::run(servers, &dir, port, all_interfaces)),
     };
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
 /// Runs a server, and returns the exit code.
-fn run_server(format: Format, config: &Path, pod: Option<&PodIdentity>) -> i32 {
+fn run_server(format: Format, arguments: &ServeArguments) -> i32 {
     let log = format.start(&Levels::info());
     allocator::adapt_to_limit();
     allocator::spawn_purge_thread();
-    match serve::run(config, pod, &log) {
+    if arguments.exit_with_stdin
+        && let Err(e) = dev::exit_with_stdin()
+    {
+        return report(Err(e));
+    }
+    match serve::run(&arguments.config, arguments.pod().as_ref(), &log) {
         Ok(()) => 0,
         Err(e) => {
             eprintln!("{e}");
@@ -226,6 +248,19 @@ fn run_server(format: Format, config: &Path, pod: Option<&PodIdentity>) -> i32 {
                 eprintln!("Invalid config, exiting abnormally");
             }
             e.exit_code()
+        }
+    }
+}
+
+/// Follows the container's own command, because it may name any configuration, or run a tool instead of a server.
+fn check_health() -> Result<(), health::HealthError> {
+    let running = Arguments::try_parse_from(health::container_command()?);
+    match running.map(|arguments| arguments.command) {
+        Ok(Command::Serve(what)) => health::check_server(&what.config, what.pod().as_ref()),
+        Ok(Command::Dev { servers, port, .. }) => health::check_dev(servers, port),
+        _ => {
+            println!("Nothing to check: the first process is not `quorate serve` or `quorate dev`");
+            Ok(())
         }
     }
 }

@@ -22,6 +22,7 @@ struct Listed {
     id: i64,
     zone: Option<String>,
     admin: Option<String>,
+    page: Option<String>,
 }
 
 /// Prints the ensemble of the server whose admin port is `admin`.
@@ -63,7 +64,8 @@ async fn survey(admin: &str) -> io::Result<Ensemble> {
             true => Ok(first.clone()),
             false => status_of_member(id, &admin).await,
         },
-        admin: Some(admin),
+        page: (listed.get(&id).and_then(|member| member.page.clone()))
+            .or_else(|| Some(format!("http://{admin}/ui"))),
     });
     Ok(Ensemble::new(join_all(members).await, first.config.clone()))
 }

@@ -4,14 +4,15 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Layout;
 use crate::progress::Progress;
 use crate::shell;
 
-/// The kubeconfig of the kind cluster. The file exists as long as the cluster does.
+/// The kubeconfig of the kind cluster. The file is created empty before the cluster, and so proves that a cluster of
+/// this name is the demo's. kind fills it when the cluster is complete.
 pub fn kubeconfig(layout: &Layout) -> PathBuf {
     layout.state().with_extension("kind")
 }
@@ -21,11 +22,32 @@ pub fn is_available() -> bool {
     shell::find("kind").is_some() && shell::call("docker", &["info"]).is_ok()
 }
 
-/// Creates a cluster with one worker in each zone.
+/// Creates a cluster with one worker in each zone, unless the demo has a complete one. Replaces an incomplete one.
 ///
 /// # Errors
-/// When kind fails.
-pub fn create(progress: &Progress, layout: &Layout) -> Result<()> {
+/// When kind fails, or has a cluster of this name that the demo did not create.
+pub fn ensure(progress: &Progress, layout: &Layout) -> Result<()> {
+    let name = layout.name();
+    let exists = shell::call("kind", &["get", "clusters"])?
+        .lines()
+        .any(|line| line == name);
+    if let Ok(file) = fs::metadata(kubeconfig(layout)) {
+        if exists && file.len() > 0 {
+            return Ok(());
+        }
+        progress.say("the demo's kind cluster is incomplete or gone");
+        delete(progress, layout)?;
+    } else {
+        ensure!(
+            !exists,
+            "kind has a cluster {name} that the demo does not own; to use it, set KUBECONFIG, \
+             or remove it with `kind delete cluster --name {name}`"
+        );
+    }
+    create(progress, layout)
+}
+
+fn create(progress: &Progress, layout: &Layout) -> Result<()> {
     progress.say("creating a kind cluster");
     let workers = layout.nodes().into_iter().map(|node| {
         json!({ "role": "worker", "labels": { "topology.kubernetes.io/zone": node.zone() } })
@@ -37,12 +59,17 @@ pub fn create(progress: &Progress, layout: &Layout) -> Result<()> {
     let config = tempfile::NamedTempFile::new()?;
     fs::write(&config, cluster.to_string())?;
     fs::create_dir_all(layout.state().parent().context("no cache directory")?)?;
+    fs::write(kubeconfig(layout), "")?;
     let mut command = kind("create", layout);
-    shell::run(
-        command
-            .args(["--wait", "5m", "--config"])
-            .arg(config.path()),
-    )?;
+    command
+        .args(["--wait", "5m", "--config"])
+        .arg(config.path());
+    // kind shows its progress on the terminal.
+    let status = command.status().context("cannot start kind")?;
+    ensure!(
+        status.success(),
+        "kind could not create the cluster: {status}"
+    );
     Ok(())
 }
 

@@ -7,6 +7,7 @@
 //! - `<!-- commands: cluster -->`: run on a cluster with the operator, in a namespace with the ensemble `orders`. Use
 //!   `cluster long` if the block takes more than a few seconds or changes the ensemble.
 //! - `until "TEXT"` after either form: the last command does not exit, and is stopped once it has printed TEXT.
+//! - `<!-- commands: docker -->`: run in a checkout on a real Docker engine, by `./run docker-test`.
 //! - `<!-- commands: parsed -->`: the commands belong to this repository and have their own CI jobs. They are only
 //!   validated against the existing recipes, subcommands and options.
 //! - `<!-- commands: not run: WHY -->`: not tested, for the given reason.
@@ -49,6 +50,8 @@ pub enum Treatment {
         /// The block is stopped once it prints this text.
         until: Option<String>,
     },
+    /// The block is executed on a Docker engine.
+    Docker,
     /// The commands are only validated against the existing recipes, subcommands and options.
     Parsed,
     /// The block is not tested, for the given reason.
@@ -205,8 +208,9 @@ fn treatment(words: &str) -> Result<Treatment> {
         "here" => RunEnvironment::Here,
         "cluster" => RunEnvironment::Cluster,
         "cluster long" => RunEnvironment::ClusterLong,
+        "docker" if until.is_none() => return Ok(Treatment::Docker),
         "parsed" if until.is_none() => return Ok(Treatment::Parsed),
-        _ => bail!("{words:?}: use here, cluster, cluster long, parsed, or not run: WHY"),
+        _ => bail!("{words:?}: use here, cluster, cluster long, docker, parsed, or not run: WHY"),
     };
     Ok(Treatment::Run { place, until })
 }

@@ -168,7 +168,6 @@ fn build_pause() -> Result<()> {
         binary: path("pause"),
         reference: PAUSE_IMAGE.to_owned(),
         entrypoint: Vec::new(),
-        sbom: None,
     };
     image::write(&image, &path("pause.tar"))?;
     Ok(fs::rename(path("pause.tar"), archive)?)

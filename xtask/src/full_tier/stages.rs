@@ -40,6 +40,7 @@ pub const STAGES: &[Stage] = stages! {
     "cluster/ipv6": "e2e-ipv6";
     "cluster/demo": "demo-test";
     "release/drop-in": "drop-in-test";
+    "release/docker": "docker-test";
     "release/machines": "machines-test";
     "release/install": "release-test";
     "long/upgrades": "e2e-long" "1" "" "released" "chart_upgrades" "sites::upgrade";

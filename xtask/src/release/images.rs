@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
-use quorate_testkit::image::{self, Image};
+use anyhow::{Result, bail, ensure};
 use quorate_testkit::shell;
 use quorate_testkit::tools::conda;
 use tempfile::NamedTempFile;
@@ -12,6 +11,7 @@ use tempfile::NamedTempFile;
 use super::compile::Binaries;
 use super::{OPERATOR, SERVER, VERSION};
 use crate::drop_in::{Base, FLAVORS, Flavor};
+use crate::image;
 
 /// The host names of Docker Hub.
 const DOCKER_HUB: [&str; 4] = [
@@ -23,15 +23,13 @@ const DOCKER_HUB: [&str; 4] = [
 
 /// Writes the image of the binary `name` as an archive.
 pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path) -> Result<()> {
-    super::binaries::read_static(&binaries.path(name))?;
-    let scratch = tempfile::tempdir()?;
-    let image = Image {
-        binary: binaries.path(name),
-        reference: reference.to_owned(),
-        entrypoint: Vec::new(),
-        sbom: Some(crate::sbom::write(name, scratch.path())?),
-    };
-    image::write(&image, out).map(drop)
+    let binary = binaries.path(name);
+    super::binaries::read_static(&binary)?;
+    match name {
+        SERVER => image::write_server(&binary, reference, out),
+        OPERATOR => image::write_operator(&binary, reference, out),
+        _ => bail!("{name} has no image"),
+    }
 }
 
 /// A multi-architecture image that is built but not yet pushed.
@@ -137,7 +135,7 @@ impl Registry {
     pub(super) fn stage_drop_ins(&self, built: &[Binaries]) -> Result<Vec<StagedImage>> {
         let bases = built
             .iter()
-            .map(|binaries| Base::new(&binaries.path(SERVER)));
+            .map(|binaries| Base::new(&binaries.path(SERVER), None));
         let bases = bases.collect::<Result<Vec<Base>>>()?;
         let stage = |flavor: &Flavor| {
             self.stage_each(

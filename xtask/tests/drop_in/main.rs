@@ -18,27 +18,14 @@ fn words(settings: &Value, field: &str) -> Vec<String> {
     words.map(str::to_owned).collect()
 }
 
-fn unpack(archive: &Path, into: &Path) -> Result<()> {
-    std::fs::create_dir_all(into)?;
-    let mut tar = Command::new("tar");
-    tar.args(["--numeric-owner", "-xf"]).arg(archive);
-    shell::run(tar.arg("-C").arg(into)).map(drop)
-}
-
 #[test]
 fn each_drop_in_image_serves_and_passes_the_health_checks_of_the_image_it_replaces() -> Result<()> {
     let server = std::env::var("QUORATE_BIN").context("run this with ./run drop-in-test")?;
-    let base = Base::new(Path::new(&server))?;
+    let base = Base::new(Path::new(&server), None)?;
     for flavor in &FLAVORS {
         let scratch = tempfile::tempdir()?;
-        let [archive, parts, root] =
-            ["image.tar", "parts", "root"].map(|name| scratch.path().join(name));
-        base.write(flavor, "drop-in:test", &archive)?;
-        unpack(&archive, &parts)?;
-        let manifest: Value = serde_json::from_slice(&std::fs::read(parts.join("manifest.json"))?)?;
-        for layer in words(manifest.get(0).context("no manifest")?, "Layers") {
-            unpack(&parts.join(layer), &root)?;
-        }
+        let root = scratch.path().join("root");
+        base.unpack(flavor, &root)?;
         let settings = (flavor.settings)();
         let user = settings.get("User").and_then(Value::as_str).unwrap_or("0");
         let mut command = Command::new("unshare");

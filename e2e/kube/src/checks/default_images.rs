@@ -39,7 +39,6 @@ pub(super) fn are_never_pulled(bench: &CheckContext<'_>) -> Result<String> {
             binary: binary("QUORATE_OPERATOR_BIN")?,
             reference: format!("quorate.dev/{name}:{tag}"),
             entrypoint: Vec::new(),
-            sbom: None,
         };
         let archive = directory.path().join(name);
         image::write(&image, &archive)?;

@@ -1,6 +1,7 @@
 //! `quorate dev`: runs a standalone server or an ensemble on this machine with one command.
 //!
-//! Each server is a separate process, as in production.
+//! Each server is a separate process, as in production. Its standard input is a pipe from this process, which the kernel
+//! closes even after SIGKILL, so that no server outlives `quorate dev`.
 
 mod labelled_log;
 mod ports;
@@ -8,7 +9,7 @@ mod ports;
 use std::fs::{File, TryLockError};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::thread::JoinHandle;
 
 use quorate_admin::four_letter;
@@ -39,6 +40,9 @@ pub enum DevError {
     /// A port of a server is not available.
     #[error(transparent)]
     Ports(#[from] PortError),
+    /// The directory for configuration and data cannot be created.
+    #[error("cannot create {0}: {1}. Choose another directory with --dir")]
+    Directory(String, std::io::Error),
     /// Another `quorate dev` runs in this directory.
     #[error("another `quorate dev` uses {0}. Stop it, or give this one its own --dir and --port")]
     DirectoryInUse(String),
@@ -52,15 +56,16 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> DevError {
     move |source| DevError::Io { what, source }
 }
 
-/// Starts `servers` server processes and runs until SIGINT or SIGTERM.
+/// Starts `servers` server processes and runs until SIGINT or SIGTERM. The client and admin ports listen on loopback,
+/// unless `all_interfaces` is set.
 ///
 /// # Errors
 /// Fails if the servers cannot be started, or if any of them exits.
-pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
+pub fn run(servers: u16, dir: &Path, port: u16, all_interfaces: bool) -> Result<(), DevError> {
     let dir = directory_for(servers, dir)?;
     let _lock = lock(&dir)?;
     let ports = ports::assign(servers, port)?;
-    let configs = write_configs(&ports, &dir)?;
+    let configs = write_configs(&ports, &dir, all_interfaces)?;
     let binary = std::env::current_exe().map_err(io("the path of this program"))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -68,7 +73,7 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
     let runtime = runtime.map_err(io("runtime"))?;
     let mut children = Servers::start(configs.iter().map(|config| {
         let mut command = Command::new(&binary);
-        command.arg("serve").arg(config);
+        command.args(["serve", "--exit-with-stdin"]).arg(config);
         if servers > 1 {
             command.stderr(Stdio::piped());
         }
@@ -88,6 +93,23 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
             never = announce => never,
         }
     })
+}
+
+/// Makes this server process exit as soon as its standard input closes.
+///
+/// # Errors
+/// Fails if no thread can be started.
+pub fn exit_with_stdin() -> Result<(), DevError> {
+    let watch = || {
+        let outcome = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        // The next test may be waiting for the ports, and every acknowledged write is on disk.
+        std::process::exit(outcome.map_or(shutdown::exit_code::UNEXPECTED, |_| 0))
+    };
+    let thread = std::thread::Builder::new().name("quorate-stdin".into());
+    thread
+        .spawn(watch)
+        .map(drop)
+        .map_err(io("a thread for standard input"))
 }
 
 async fn wait_until_serving(ports: &[ServerPorts]) {
@@ -130,6 +152,8 @@ fn ready_text(ports: &[ServerPorts]) -> String {
 #[derive(Default)]
 struct Servers {
     processes: Vec<Child>,
+    /// The standard inputs. `Child::wait` would close them, and cut a graceful shutdown short.
+    inputs: Vec<ChildStdin>,
     /// The threads that copy the piped logs. Each ends when its process has exited.
     logs: Vec<JoinHandle<()>>,
 }
@@ -140,7 +164,8 @@ impl Servers {
         let mut servers = Self::default();
         for (id, mut command) in (1..).zip(commands) {
             let what = format!("starting {}", command.get_program().display());
-            let mut process = command.spawn().map_err(io(what))?;
+            let mut process = command.stdin(Stdio::piped()).spawn().map_err(io(what))?;
+            servers.inputs.extend(process.stdin.take());
             let log = process.stderr.take();
             servers.processes.push(process);
             let copying = log
@@ -219,7 +244,7 @@ fn directory_for(servers: u16, dir: &Path) -> Result<PathBuf, DevError> {
 /// Creates `dir` and locks it until the result is dropped, so that no second run overwrites the configuration.
 fn lock(dir: &Path) -> Result<File, DevError> {
     let name = dir.display().to_string();
-    std::fs::create_dir_all(dir).map_err(io(&name))?;
+    std::fs::create_dir_all(dir).map_err(|e| DevError::Directory(name.clone(), e))?;
     let file = File::open(dir).map_err(io(&name))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
@@ -229,7 +254,15 @@ fn lock(dir: &Path) -> Result<File, DevError> {
 }
 
 /// Writes a `zoo.cfg` and creates a data directory for each server, with `myid` in an ensemble. Existing data is kept.
-fn write_configs(ports: &[ServerPorts], dir: &Path) -> Result<Vec<PathBuf>, DevError> {
+fn write_configs(
+    ports: &[ServerPorts],
+    dir: &Path,
+    all_interfaces: bool,
+) -> Result<Vec<PathBuf>, DevError> {
+    let addresses = match all_interfaces {
+        true => "",
+        false => "clientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\n",
+    };
     let mut members = String::new();
     for (n, server) in (1..).zip(ports) {
         if let Some((quorum, election)) = server.peer {
@@ -254,8 +287,7 @@ fn write_configs(ports: &[ServerPorts], dir: &Path) -> Result<Vec<PathBuf>, DevE
         std::fs::create_dir_all(&data).map_err(io(format!("{}", data.display())))?;
         let text = format!(
             "# Overwritten by each `quorate dev`.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
-             dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
-             admin.serverAddress=127.0.0.1\nadmin.serverPort={admin}\n\
+             dataDir={}\nclientPort={client}\nadmin.serverPort={admin}\n{addresses}\
              4lw.commands.whitelist=*\n{members}",
             data.display()
         );
@@ -289,7 +321,7 @@ mod tests {
             .unwrap();
         let mut first = Command::new("/bin/sh");
         // The shell waits for a line that never comes.
-        first.args(["-c", "read line"]).stdin(Stdio::piped());
+        first.args(["-c", "read line"]);
         first.stdout(OwnedFd::from(stdout));
         let missing = Command::new(dir.path().join("missing"));
         let error = Servers::start([first, missing]).err().unwrap();
@@ -301,14 +333,18 @@ mod tests {
     #[test]
     fn generated_dev_configs_load_as_ensemble_or_standalone() {
         let dir = tempfile::tempdir().unwrap();
-        let configs = write_configs(&ports::defaults(3, 2181).unwrap(), dir.path()).unwrap();
+        let configs = write_configs(&ports::defaults(3, 2181).unwrap(), dir.path(), false).unwrap();
         for config in configs {
             let settings = Settings::load(&config, None, &JvmFlags::default()).unwrap();
             assert!(matches!(settings.mode, Mode::Ensemble { .. }));
             assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
         }
-        let alone =
-            write_configs(&ports::defaults(1, 2181).unwrap(), &dir.path().join("one")).unwrap();
+        let alone = write_configs(
+            &ports::defaults(1, 2181).unwrap(),
+            &dir.path().join("one"),
+            true,
+        )
+        .unwrap();
         assert!(matches!(
             Settings::load(&alone[0], None, &JvmFlags::default())
                 .unwrap()

@@ -21,7 +21,9 @@ pub(super) fn exit_time(pod: Option<&PodIdentity>, status: &Status) -> Instant {
         let members = &configs.committed;
         members.is_quorum(members.voters().filter(|sid| *sid != status.sid))
     });
-    match pod.is_some() && others_are_quorum {
+    // The kubelet sets this variable in every container. Compose files use `--pod-name` too, to set the server id.
+    let is_pod = pod.is_some() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    match is_pod && others_are_quorum {
         true => Instant::now() + EXIT_DELAY,
         false => Instant::now(),
     }

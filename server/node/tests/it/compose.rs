@@ -5,10 +5,11 @@ use std::fs;
 use quorate_testkit::peers::Process;
 use serde_json::Value;
 
+use crate::first_steps::wait_for_table;
 use crate::process::{free_ports, quorate, wait_for};
 
 #[test]
-fn compose_example_forms_an_ensemble_that_passes_its_health_checks() {
+fn compose_example_forms_an_ensemble_that_is_healthy_and_names_its_published_pages() {
     let compose = include_str!("../../../../examples/compose.yaml");
     let compose: Value = serde_saphyr::from_str(compose).unwrap();
     let services = compose["services"].as_object().unwrap();
@@ -36,7 +37,7 @@ fn compose_example_forms_an_ensemble_that_passes_its_health_checks() {
             let localize = |word: &Value| {
                 word.as_str()
                     .unwrap()
-                    .replace("/conf/zoo.cfg", file.to_str().unwrap())
+                    .replace("/conf/ensemble.cfg", file.to_str().unwrap())
             };
             let mut command = quorate();
             command.args(words.iter().map(localize));
@@ -49,14 +50,18 @@ fn compose_example_forms_an_ensemble_that_passes_its_health_checks() {
         let server = Process::start_logging_stderr(&mut serve, &data.with_extension("log"));
         // The health check starts with `CMD` and the program.
         let check = command(&service["healthcheck"]["test"].as_array().unwrap()[2..]);
-        (server.unwrap(), check)
+        (server.unwrap(), check, admin)
     };
     let mut servers: Vec<_> = services.iter().map(start).collect();
     wait_for("a leader and two followers", || {
-        let outputs = servers.iter_mut().map(|(_, check)| check.output().unwrap());
+        let outputs = servers
+            .iter_mut()
+            .map(|(_, check, _)| check.output().unwrap());
         let healthy = outputs.filter(|output| output.status.success());
         let mut modes: Vec<_> = healthy.map(|output| output.stdout).collect();
         modes.sort();
         (modes.concat() == b"Mode: follower\nMode: follower\nMode: leader\n").then_some(())
     });
+    let admin = format!("127.0.0.1:{}", servers[0].2);
+    wait_for_table(&admin, "http://127.0.0.1:8081/ui");
 }

@@ -173,3 +173,20 @@ async fn each_number_of_servers_keeps_its_own_data_in_one_directory() {
         assert_eq!(children, expected);
     }
 }
+
+#[tokio::test]
+async fn killed_run_frees_its_ports_for_a_run_that_starts_at_once() {
+    for servers in [1, 3] {
+        let mut sandbox = Sandbox::new();
+        let mut first = sandbox.start(servers);
+        let client = connect(first.printed("Clients connect to ", ";")).await;
+        client.create("/first", b"", &PERSISTENT).await.unwrap();
+        first.process.kill().unwrap();
+        first.process.wait().unwrap();
+
+        let _first_dir = std::mem::replace(&mut sandbox.dir, tempfile::tempdir().unwrap());
+        let second = sandbox.start(servers);
+        let client = connect(second.printed("Clients connect to ", ";")).await;
+        assert_eq!(client.list_children("/").await.unwrap(), ["zookeeper"]);
+    }
+}

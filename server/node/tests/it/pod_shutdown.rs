@@ -11,7 +11,11 @@ use crate::process::{Server, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// The variables of the pod whose server has the id 1.
-const POD: [(&str, &str); 2] = [("QUORATE_POD_NAME", "zoo-0"), ("QUORATE_ID_BASE", "1")];
+const POD: [(&str, &str); 3] = [
+    ("QUORATE_POD_NAME", "zoo-0"),
+    ("QUORATE_ID_BASE", "1"),
+    ("KUBERNETES_SERVICE_HOST", "127.0.0.1"),
+];
 
 fn is_refused(address: &str) -> bool {
     TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
@@ -63,4 +67,14 @@ fn server_outside_a_pod_does_not_delay_its_exit() {
     let dir = tempfile::tempdir().unwrap();
     let mut servers = start_all(&configs(dir.path()));
     assert!(!announces_delay(servers.remove(0)));
+}
+
+#[test]
+fn pod_name_outside_kubernetes_does_not_delay_the_exit() {
+    let dir = tempfile::tempdir().unwrap();
+    let configs = configs(dir.path());
+    let _others = start_all(&configs[1..]);
+    let mut server = Server::start_with(&configs[0], &POD[..2]);
+    server.wait_serving();
+    assert!(!announces_delay(server));
 }

@@ -40,7 +40,10 @@ pub(crate) fn write_config(dir: &Path, client: u16, admin: u16, extra: &str) -> 
 }
 
 pub(crate) fn quorate() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_quorate"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    // The tests themselves may run in a pod.
+    command.env_remove("KUBERNETES_SERVICE_HOST");
+    command
 }
 
 /// Runs a server that is expected to refuse to start.

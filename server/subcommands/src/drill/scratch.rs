@@ -29,7 +29,12 @@ impl ScratchDir {
             DirBuilder::new().mode(0o700).create(&path)?;
             Ok(Self { path })
         });
-        created.map_err(cannot(format!("write to {}", parent.display())))
+        created.map_err(|error| {
+            let parent = parent.display();
+            DrillError::Failed(format!(
+                "cannot write to {parent}: {error}; choose another directory with --scratch"
+            ))
+        })
     }
 
     pub(super) fn data_dir(&self) -> PathBuf {

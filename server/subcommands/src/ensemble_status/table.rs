@@ -12,8 +12,8 @@ const TITLES: [&str; 8] = [
 pub(super) struct Member {
     pub(super) id: i64,
     pub(super) zone: Option<String>,
-    /// The host and port that were asked; `None` if only the leader knows of the server.
-    pub(super) admin: Option<String>,
+    /// The URL of the server's page; `None` if only the leader knows of the server.
+    pub(super) page: Option<String>,
     /// The server's own status, or the reason why it is missing.
     pub(super) status: Result<StatusPage, String>,
 }
@@ -49,7 +49,7 @@ impl Ensemble {
                 ensemble.members.push(Member {
                     id,
                     zone: None,
-                    admin: None,
+                    page: None,
                     status: Err(why.to_owned()),
                 });
             }
@@ -195,9 +195,7 @@ impl Ensemble {
             status.map(|status| status.connections.to_string()),
             member.zone.clone(),
             status.map(|status| status.version.clone()),
-            status
-                .and(member.admin.as_ref())
-                .map(|admin| format!("http://{admin}/ui")),
+            status.and(member.page.clone()),
         ]
         .map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     }
@@ -293,7 +291,7 @@ mod tests {
         Member {
             id,
             zone: Some("a".into()),
-            admin: Some(format!("zk{id}:8080")),
+            page: Some(format!("http://zk{id}:8080/ui")),
             status: Ok(status),
         }
     }

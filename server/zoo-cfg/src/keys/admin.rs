@@ -31,6 +31,9 @@ pub(super) const ADMIN: &[Key] = &[
         .doc("**µs** between two snapshots and ms between two restores, as in Apache"),
     key("quorate.page.login", Prefixed, text("optional"))
         .doc("`required`: the admin port shows clients, paths and settings only after a login"),
+    key("quorate.page.url.N", Prefixed, TEXT)
+        .effective_default("`/ui` at the member's host")
+        .doc("URL at which a browser opens the page of server N, for links behind published ports or a proxy"),
     key("quorate.admin.trustLoopback", Prefixed, Boolean(true))
         .effective_default("`true`, `false` with `quorate.operatorDigest`")
         .doc("whether a connection from loopback is [a local caller](access.md#local-callers)"),

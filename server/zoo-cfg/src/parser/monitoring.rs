@@ -2,7 +2,7 @@
 //!
 //! Mirrors `JettyAdminServer`, `FourLetterCommands` and `MetricsProviderBootstrap` of Apache ZooKeeper 3.9.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_tracing_setup::{Levels, ParseLevelsError};
@@ -32,6 +32,8 @@ pub struct AdminSettings {
     /// `quorate.page.login`: whether the web UI and the commands that expose clients, paths or settings require a
     /// login.
     pub page_login: PageLogin,
+    /// `quorate.page.url.N`: the `http` or `https` URLs of the members' pages, by server id.
+    pub page_urls: BTreeMap<i64, String>,
     /// `quorate.admin.trustLoopback`: whether a loopback connection counts as a local caller. If false, only callers
     /// that present the admin token count as local.
     pub trusts_loopback: bool,
@@ -106,6 +108,7 @@ pub fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
         restore_enabled: r.boolean("admin.restore.enabled")?,
         restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
+        page_urls: page_urls(r)?,
         // Distrust loopback by default in operator-managed pods, where a sidecar may proxy remote requests through
         // loopback.
         trusts_loopback: r.boolean_or(
@@ -142,6 +145,28 @@ fn page_login(r: &Reader) -> Result<PageLogin, ConfigError> {
         "required" => Ok(PageLogin::Required),
         _ => Err(r.invalid(KEY, "write optional or required")),
     }
+}
+
+fn page_urls(r: &Reader) -> Result<BTreeMap<i64, String>, ConfigError> {
+    const PREFIX: &str = "quorate.page.url.";
+    // The page makes a link of the value, so no other scheme is safe.
+    let is_url = |text: &&str| {
+        let rest = text
+            .strip_prefix("http://")
+            .or(text.strip_prefix("https://"));
+        rest.is_some_and(|rest| !rest.is_empty() && rest.chars().all(|c| c.is_ascii_graphic()))
+    };
+    let mut urls = BTreeMap::new();
+    for (id, property) in r.with_prefix(PREFIX) {
+        let url = Some(property.value.trim())
+            .filter(is_url)
+            .map(str::to_owned);
+        let why =
+            format!("write a server id and a URL, for example {PREFIX}1=http://127.0.0.1:8081/ui");
+        let entry = id.parse().ok().zip(url);
+        urls.extend([entry.ok_or_else(|| r.invalid(&format!("{PREFIX}{id}"), why))?]);
+    }
+    Ok(urls)
 }
 
 fn command_url(r: &Reader, url: &str) -> Result<String, ConfigError> {

@@ -50,6 +50,8 @@ pub(super) struct Member {
     client: Option<String>,
     /// The address of the member's admin port, if it is known.
     admin: Option<String>,
+    /// The configured URL of the member's page, for browsers that cannot reach `admin`.
+    page: Option<String>,
     /// Whether the member is a voter in the committed config.
     voter: bool,
     /// Whether the member is in the committed config.
@@ -95,6 +97,8 @@ pub(super) struct EnsembleView<'a> {
     pub(super) admin_port: Option<u16>,
     /// The admin ports that are configured for single members.
     pub(super) admin_ports: &'a BTreeMap<Sid, u16>,
+    /// The configured URLs of the members' pages.
+    pub(super) page_urls: Option<&'a BTreeMap<i64, String>>,
 }
 
 impl EnsembleView<'_> {
@@ -133,6 +137,7 @@ impl EnsembleView<'_> {
                 .map(str::to_owned),
             client: spec.and_then(|spec| client_address(spec, self.secure_port)),
             admin: spec.and_then(|spec| self.admin_address(sid, spec)),
+            page: self.page_urls.and_then(|urls| urls.get(&sid.0).cloned()),
             voter: votes(self.committed, sid),
             in_config: self.committed.servers.contains_key(&sid),
             leads: self.leader == Some(sid),
@@ -266,6 +271,7 @@ mod tests {
             secure_port: None,
             admin_port: Some(8080),
             admin_ports: const { &BTreeMap::new() },
+            page_urls: None,
         }
     }
 

@@ -101,9 +101,10 @@ function noticeParts(o) {
   const leader = o.members.find((member) => member.leads);
   const name = `the page of server ${s.leader}`;
   // A browser cannot resolve the name of a pod: its user forwards the pod's port instead.
-  const page = leader?.pod ? `${name} (${leader.pod})`
-    : leader?.admin ? el('a', { href: `${location.protocol}//${leader.admin}/ui`, text: `${name} (${leader.admin})` })
-      : name;
+  const page = leader?.page ? el('a', { href: leader.page, text: `${name} (${leader.page})` })
+    : leader?.pod ? `${name} (${leader.pod})`
+      : leader?.admin ? el('a', { href: `${location.protocol}//${leader.admin}/ui`, text: `${name} (${leader.admin})` })
+        : name;
   return ['Only the leader knows which members are in sync: see ', page, '.'];
 }
 

@@ -151,6 +151,7 @@ fn members(context: &ServerContext, status: &Status) -> Vec<Member> {
         return Vec::new();
     };
     let active = context.active_settings();
+    let admin = context.settings.admin.as_ref();
     let leads = status.state == ServerState::Leading;
     let view = EnsembleView {
         own: status.sid,
@@ -162,11 +163,8 @@ fn members(context: &ServerContext, status: &Status) -> Vec<Member> {
         proposed: configs.proposed.as_ref(),
         zones: &active.settings.zones,
         secure_port: secure_port(context),
-        admin_port: context
-            .settings
-            .admin
-            .as_ref()
-            .map(|admin| port_of(&admin.bind)),
+        admin_port: admin.map(|admin| port_of(&admin.bind)),
+        page_urls: admin.map(|admin| &admin.page_urls),
         admin_ports: &context.settings.admin_ports,
     };
     view.members()

@@ -2,13 +2,17 @@
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
 /// Offset from a server's client port to its admin port. Port 2181 maps to 8080, the default of `quorate status`.
 const ADMIN_OFFSET: u16 = 5899;
 
-/// The ports of one server, on 127.0.0.1.
+/// How long to wait for a taken port. The servers of a killed `quorate dev` exit a moment after it.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The ports of one server.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ServerPorts {
     pub(super) client: u16,
@@ -54,7 +58,7 @@ pub(super) fn assign(servers: u16, first: u16) -> Result<Vec<ServerPorts>, PortE
     for server in &ports {
         let peer = server.peer.into_iter().flat_map(<[u16; 2]>::from);
         for port in peer.chain([server.client]) {
-            try_bind(port).map_err(|e| PortError::Unavailable(port, e))?;
+            wait_until_free(port).map_err(|e| PortError::Unavailable(port, e))?;
         }
     }
     let last = ports.last().map_or(first, |server| server.admin);
@@ -73,6 +77,18 @@ pub(super) fn assign(servers: u16, first: u16) -> Result<Vec<ServerPorts>, PortE
         }
     }
     Ok(ports)
+}
+
+fn wait_until_free(port: u16) -> io::Result<()> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match try_bind(port) {
+            Err(e) if e.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 fn try_bind(port: u16) -> io::Result<()> {
