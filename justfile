@@ -31,7 +31,7 @@ export RUST_LIB_BACKTRACE := "0"
 # `cargo run` and `cargo test` do, so that all share one build. `--examples` selects the features of the dev-dependencies
 # and compiles nothing, because no crate has examples.
 build := "cargo build --examples"
-nextest := "cargo nextest run --no-tests fail"
+nextest := "cargo nextest run --no-tests fail --run-ignored all"
 
 # The folders of the crates whose unit tests `cargo test` leaves out.
 tools := "(bench|built|kube|lab|testkit|xtask)"

@@ -45,8 +45,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
-        with:
-          job: ${{ matrix.job }}
       # The cluster and the fault tests need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ./run ${{ matrix.job }}
       - if: always()

@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          job: test
+          save-cache: ${{ github.ref == 'refs/heads/main' }}
       # The cluster and the fault tests need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - if: always()
@@ -30,3 +30,12 @@ jobs:
           path: |
             target/nextest/*/junit.xml
             /var/tmp/quorate/target/*junit*.xml
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      # The tests start servers with many connections, and macOS allows 256 open files by default.
+      - run: ulimit -n 10240 && cargo test

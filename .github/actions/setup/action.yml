@@ -1,9 +1,11 @@
 name: Set up
 description: Installs micromamba, and restores the cache of ./run
 inputs:
-  job:
-    description: The job of ./run. Each job has its own cache, because a saved cache is never replaced.
-    required: true
+  save-cache:
+    description: >-
+      Whether this job saves the cache. Only one job does: a repository keeps 10 GB of caches, so a cache for each job
+      would evict the others.
+    default: "false"
 runs:
   using: composite
   steps:
@@ -14,7 +16,14 @@ runs:
         sudo ln -sf "$(command -v micromamba)" /usr/local/bin/micromamba
         echo "QUORATE_CACHE=/var/tmp/quorate" >>"$GITHUB_ENV"
         echo "CARGO_TARGET_DIR=/var/tmp/quorate/target" >>"$GITHUB_ENV"
-    - uses: actions/cache@v6
+    - if: inputs.save-cache == 'true'
+      uses: actions/cache@v6
       with:
         path: /var/tmp/quorate
-        key: ${{ inputs.job }}-${{ hashFiles('**/Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+        key: test-${{ hashFiles('**/Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+    - if: inputs.save-cache != 'true'
+      uses: actions/cache/restore@v6
+      with:
+        path: /var/tmp/quorate
+        key: test-${{ hashFiles('**/Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+        restore-keys: test-

@@ -18,6 +18,8 @@ mod backup;
     reason = "the schema derive copies each struct into a private place"
 )]
 mod bootstrap;
+#[cfg(test)]
+mod cel_rules;
 mod chart_schema;
 #[expect(
     unreachable_pub,

@@ -164,10 +164,10 @@ pub struct OldServer {
 
 #[cfg(test)]
 mod tests {
-    use kube::core::cel::{validate_cel, validate_cel_update};
     use serde_json::{Value, json};
 
     use crate::ZkEnsemble;
+    use crate::cel_rules::{validate_cel, validate_cel_update};
     use crate::fixtures::{ensemble, from_backup};
 
     fn with(bootstrap: &Value, stage: Option<&str>) -> ZkEnsemble {

@@ -1,11 +1,13 @@
-//! Runs the fuzz targets on the regression inputs in `pinned/`, and on a few thousand mutated seeds each.
+//! Runs the fuzz targets on the regression inputs in `pinned/`, and on mutated seeds.
 
 use std::path::Path;
 
 use quorate_fuzz::{Mutator, TARGETS};
 
 /// Number of mutated inputs per target. Targets that create a directory take about 0.1 ms per input.
-const ROUNDS: usize = 3000;
+fn rounds() -> usize {
+    std::env::var_os("QUORATE_EXHAUSTIVE").map_or(300, |_| 3000)
+}
 
 #[test]
 fn fuzz_targets_do_not_panic_on_regression_inputs() {
@@ -37,7 +39,7 @@ fn fuzz_targets_do_not_panic_on_seeds_or_mutated_seeds() {
             (target.run)(seed);
         }
         let mut noise = Mutator::new(1, seeds);
-        for _ in 0..ROUNDS {
+        for _ in 0..rounds() {
             (target.run)(&noise.input());
         }
     }

@@ -162,6 +162,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn opening_a_concurrently_purged_snapshot_fails_with_not_found() {
         let (_directory, path) = snapshot(2 * STEP);
         let opened = File::open(&path).unwrap();

@@ -11,7 +11,7 @@ pub(super) fn are_accepted(context: &CheckContext<'_>) -> Result<String> {
     let mut accepted = 0;
     for entry in std::fs::read_dir(repository_file("examples"))? {
         let file = entry?.path();
-        if !file.ends_with("compose.yaml") {
+        if file.is_file() && !file.ends_with("compose.yaml") {
             let create = ["create", "--dry-run=server", "--validate=strict"];
             let file = format!("--filename={}", file.display());
             let words = [&create[..], &["--namespace=kube-public", &file]].concat();

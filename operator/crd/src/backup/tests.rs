@@ -1,8 +1,7 @@
 //! Tests the CRD's CEL validation rules for backups and restores, evaluated as the API server would evaluate them.
 
-use kube::core::cel::{validate_cel, validate_cel_update};
-
 use super::*;
+use crate::cel_rules::{validate_cel, validate_cel_update};
 use crate::fixtures::{backup, ensemble, from_backup};
 use crate::{Bootstrap, ZkEnsemble};
 

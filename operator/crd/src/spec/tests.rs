@@ -6,9 +6,9 @@ mod tenants;
 
 use k8s_openapi::api::core::v1::Toleration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
+use crate::cel_rules::{validate_cel, validate_cel_update};
 use crate::fixtures::ensemble;
 use crate::{ALLOWED_PREFIXES, OWNED_PREFIXES};
 

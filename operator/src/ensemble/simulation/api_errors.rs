@@ -2,6 +2,7 @@
 //! outages.
 
 use super::scenario::{OPERATIONS, outcome, tell};
+use super::seeds::sample;
 use crate::ensemble::model::api_faults::ApiFaults;
 
 /// Number of random seeds per test scenario. The environment variable `QUORATE_SEED` selects a single seed instead.
@@ -12,14 +13,14 @@ const PERCENT: u64 = 4;
 
 fn seeds() -> Vec<u64> {
     let asked = std::env::var("QUORATE_SEED").ok();
-    asked.map_or(super::seeds::sample(1..=SEEDS).collect(), |text| {
+    asked.map_or(sample(1..=SEEDS).collect(), |text| {
         vec![text.parse().expect("QUORATE_SEED is a number")]
     })
 }
 
 #[tokio::test]
 async fn every_operation_converges_despite_random_api_errors() {
-    for operation in &OPERATIONS {
+    for operation in sample(&OPERATIONS) {
         let start = operation.prepare().await;
         let world = start.fork();
         tell(&world, |_| Vec::new()).await.unwrap();

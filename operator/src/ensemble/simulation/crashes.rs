@@ -103,14 +103,14 @@ async fn settings_change_resumes_after_an_operator_crash() {
 
 #[tokio::test]
 async fn formation_restart_and_scaling_converge_after_an_error_at_any_call() {
-    for operation in &OPERATIONS[..3] {
+    for operation in sample(&OPERATIONS[..3]) {
         disturb(operation, errors).await;
     }
 }
 
 #[tokio::test]
 async fn non_voter_operations_converge_after_an_error_at_any_call() {
-    for operation in &OPERATIONS[3..] {
+    for operation in sample(&OPERATIONS[3..]) {
         disturb(operation, errors).await;
     }
 }

@@ -60,7 +60,7 @@ async fn operators_take_turns(operation: &Operation) {
 
 #[tokio::test]
 async fn operation_converges_safely_after_an_operator_hangs_past_its_lease() {
-    for operation in &OPERATIONS {
+    for operation in sample(&OPERATIONS) {
         operators_take_turns(operation).await;
     }
 }

@@ -16,13 +16,15 @@ fn variable(name: &str) -> Option<u64> {
     )
 }
 
-/// Returns the first and every tenth of `cases`, which keeps `cargo test` short. Returns all of them if
-/// `QUORATE_EXHAUSTIVE` is set, as by `.cargo/exhaustive.toml`.
+/// Returns the middle one of `cases`, which keeps `cargo test` short. Returns all of them if `QUORATE_EXHAUSTIVE` is set,
+/// as by `.cargo/exhaustive.toml`.
 pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    let is_exhaustive = std::env::var_os("QUORATE_EXHAUSTIVE").is_some();
-    cases
-        .into_iter()
-        .step_by(if is_exhaustive { 1 } else { 10 })
+    let cases: Vec<T> = cases.into_iter().collect();
+    let (skipped, taken) = match std::env::var_os("QUORATE_EXHAUSTIVE") {
+        Some(_) => (0, cases.len()),
+        None => (cases.len() / 2, 1),
+    };
+    cases.into_iter().skip(skipped).take(taken)
 }
 
 /// Returns `QUORATE_PLANNER_RUNS` seeds from `QUORATE_PLANNER_SEED` on. The seed alone selects one walk. Without either,

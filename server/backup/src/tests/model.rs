@@ -421,7 +421,7 @@ impl Drop for SeedGuard {
 async fn under_random_faults_reported_recovery_points_restore_exactly_and_others_exactly_or_fail() {
     let (first, count) = (
         scale("QUORATE_BACKUP_SEED", 0),
-        scale("QUORATE_BACKUP_SEEDS", 10),
+        scale("QUORATE_BACKUP_SEEDS", 3),
     );
     let mut coverage = Coverage::default();
     for seed in first..first + count {

@@ -105,6 +105,7 @@ fn admin_port_audits_privileged_requests_and_failed_logins() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn full_audit_disk_drops_lines_without_failing_requests() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(&config(dir.path(), Path::new("/dev/full")));

@@ -58,6 +58,7 @@ fn resident(server: &Server) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn watch_memory_is_released_after_client_disconnects() {
     let (server, _dir) = server("");
     let mut client = Client::connect(&server.client, None).unwrap();
@@ -74,6 +75,7 @@ fn watch_memory_is_released_after_client_disconnects() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn resident_memory_stays_bounded_over_6000_small_sequential_writes() {
     // In memory: the time of so many flushes is not what is tested.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();

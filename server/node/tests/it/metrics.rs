@@ -268,6 +268,7 @@ fn cpu_ms(server: &Server) -> u64 {
 
 /// So that who scrapes every second takes less than a hundredth of one processor, whatever else it does.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_scrape_takes_less_than_ten_milliseconds_of_a_processor() {
     const SCRAPES: u64 = 200;
     let dir = tempfile::tempdir().unwrap();

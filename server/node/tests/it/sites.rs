@@ -146,6 +146,7 @@ fn wrong_or_missing_shared_secret_is_reported_and_server_joins_once_it_is_correc
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
 fn joining_server_with_id_of_existing_member_reports_conflict_and_does_not_join() {
     let (world, other) = (World::new(), World::new());
     let _east = world.start_voters(&[11], "");
@@ -155,6 +156,7 @@ fn joining_server_with_id_of_existing_member_reports_conflict_and_does_not_join(
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
 fn cross_site_status_lists_servers_of_all_sites_and_reports_unreachable_ports() {
     let world = World::new();
     let (east, mut west) = primary_and_standby(&world);

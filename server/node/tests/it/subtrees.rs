@@ -50,6 +50,7 @@ fn subtrees_command_requires_admin_token_and_lists_largest_subtree_first() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn capacity_usage_is_always_reported_and_limits_only_when_enforced() {
     for is_enforced in [true, false] {
         let (server, _dir) = server(&format!("quorate.enforceCapacity={is_enforced}\n"));

@@ -243,7 +243,8 @@ impl Run {
 
 #[test]
 fn crash_at_any_io_call_recovers_all_durable_txns_and_no_unwritten_ones() {
-    for seed in 0..10 {
+    let seeds = std::env::var_os("QUORATE_EXHAUSTIVE").map_or(2, |_| 10);
+    for seed in 0..seeds {
         let mut whole = Run::new(seed);
         whole.go().unwrap();
         let calls = whole.fs.mutations();

@@ -1,8 +1,7 @@
 //! Tests the CRD's CEL validation rules for TLS, certificate issuers, password Secrets and listeners.
 
-use kube::core::cel::validate_cel_update;
-
 use super::*;
+use crate::cel_rules::validate_cel_update;
 use crate::fixtures::{ensemble, issuer, listener, tls};
 use crate::{ClientTlsMode, IssuerRef, Listener, ListenerTls, ListenerType, PeerTlsMode};
 

@@ -14,7 +14,7 @@ use crate::ensemble::model::store::{Object, text};
 use crate::ensemble::model::tap::Pause;
 use crate::ensemble::model::tenants::{STRANGER, TENANTS};
 use crate::ensemble::model::{NAME, NAMESPACE};
-use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks};
 
 /// The namespaces and names of the tenants. The fake API server tells objects apart by name only.
 const KEYS: [(&str, &str); 3] = [
@@ -344,12 +344,13 @@ fn random_walks_with_tenants_and_administrator_mistakes_keep_roots_apart_and_con
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_in_the_fencing_adoption_and_deletion_of_tenants() {
-    for (mutant, symptom, hint) in sample([
+    for (mutant, symptom, hint) in [
         (Mutant::IgnoresRegistryVersion, "after its release", 0),
         (Mutant::AdoptsAnyRoot, "without consent", 0),
         (Mutant::DeletesRetainedRoot, "deletes /", 0),
-    ]) {
+    ] {
         check_caught(mutant, symptom, hint, walk);
     }
 }

@@ -7,7 +7,7 @@ use super::{Theme, Walk, edits, faults, walk};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::zab::BACKUP_EPOCH;
-use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks};
 use crate::fixtures::from_backup;
 
 #[test]
@@ -28,7 +28,7 @@ fn random_walks_through_a_migration_lose_no_data_and_converge() {
 /// Each case has a mutant, the theme of its walks, its symptom, and the seed that last caught it.
 #[track_caller]
 fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
-    for (mutant, theme, symptom, hint) in sample(cases) {
+    for (mutant, theme, symptom, hint) in cases {
         check_caught(mutant, symptom, hint, |seed, mutant| {
             walk(theme, seed, mutant)
         });
@@ -36,6 +36,7 @@ fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early() {
     check_mutants([
         (Mutant::ShrinksFirst, Faults, "is scaled away", 0),
@@ -44,6 +45,7 @@ fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early(
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
     check_mutants([
         (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 0),
@@ -52,6 +54,7 @@ fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_existing_data() {
     check_mutants([
         (
@@ -70,6 +73,7 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned_objects() {
     check_mutants([
         (Mutant::AdoptsCopies, Mistakes, "dials the original", 0),
@@ -78,6 +82,7 @@ fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
     check_mutants([
         (
@@ -96,6 +101,7 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
     check_mutants([
         (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 11),
@@ -104,6 +110,7 @@ fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs() {
     check_mutants([
         (Mutant::IgnoresSecrets, Mistakes, "does not start", 63),
@@ -112,6 +119,7 @@ fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs()
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_lets_old_servers_restart_after_a_migration() {
     check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 16)]);
 }

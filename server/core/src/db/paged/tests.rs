@@ -286,7 +286,9 @@ fn position(order: u64, step: u64, count: u64, dice: &mut Generator) -> u64 {
 
 #[test]
 fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
-    for seed in 0..72 {
+    // A step of 7 still reaches each key order and each size.
+    let step = std::env::var_os("QUORATE_EXHAUSTIVE").map_or(7, |_| 1);
+    for seed in (0..72).step_by(step) {
         let mut dice = Generator::new(seed);
         let len_max = [40, 700, 2_500, 20_000][usize::try_from(seed / 6 % 4).unwrap()];
         let (count, group) = (600, 1 + dice.below(12));

@@ -22,7 +22,7 @@ use crate::ensemble::model::zab::Kind;
 use crate::ensemble::model::zab::Slowness;
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::simulation::harness::Harness;
-use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks};
 use crate::seeded_rng::SeededRng;
 
 /// Number of events in the fault-injection phase of a run.
@@ -370,12 +370,13 @@ fn random_walks_of_a_multi_cluster_ensemble_violate_no_invariant_and_converge() 
 }
 
 #[test]
+#[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_in_the_cross_cluster_lease_and_bootstrap_checks() {
-    for (mutant, symptom, hint) in sample([
+    for (mutant, symptom, hint) in [
         (Mutant::NoLease, "is away", 1),
         (Mutant::LeaseFreedEarly, "is away", 9),
         (Mutant::FoundsUnasked, "after the first election", 29),
-    ]) {
+    ] {
         check_caught(mutant, symptom, hint, run);
     }
 }
