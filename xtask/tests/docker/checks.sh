@@ -78,7 +78,7 @@ wait $!
 step "Each subcommand"
 start quorate
 inside cli create /kept data
-for words in status ensemble subtrees tenants "admin-token /data" "completion bash" "serve --check /conf/zoo.cfg" \
+for words in status ensemble subtrees tenants "completion bash" "serve --check /conf/zoo.cfg" \
     "container status /conf/zoo.cfg" "container purge /conf/zoo.cfg -n 3" "inspect data-dir /data" \
     "backup run file:///tmp/backup --data-dir /data --admin http://127.0.0.1:8080 --once" \
     "restore file:///tmp/backup --to /tmp/restored" "drill file:///tmp/backup" "accept-loss /tmp/restored"; do
@@ -90,6 +90,11 @@ done
 step "A frozen server is not healthy"
 docker kill --signal STOP server >/dev/null
 fails_with "does not respond" inside container health
+remove
+
+step "The admin token"
+start --env SERVER_JVMFLAGS=-Dzookeeper.quorate.admin.trustLoopback=false quorate
+eventually inside admin-token /data
 remove
 
 step "The health check follows the command, and needs no quorum"
