@@ -46,7 +46,9 @@ impl Replay {
         self.last
     }
 
-    pub(crate) fn database(&self) -> &Database {
+    /// Returns the database built so far.
+    #[must_use]
+    pub fn database(&self) -> &Database {
         self.builder.database()
     }
 

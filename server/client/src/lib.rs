@@ -211,6 +211,12 @@ impl Client {
         }
     }
 
+    /// Waits until the session has ended.
+    pub async fn wait_ended(&self) {
+        // An error means that the session's task is gone, which ends the session too.
+        drop(self.status.clone().wait_for(|s| !s.state.is_alive()).await);
+    }
+
     async fn call(&self, request: Request, effect: SessionEffect) -> Result<Response, ClientError> {
         if !self.state().is_alive() {
             return Err(ClientError::Closed);

@@ -139,20 +139,45 @@ impl Client {
     /// # Errors
     /// Fails with the [`ClientError`] of the first znode that could not be deleted.
     pub async fn delete_all(&self, paths: &[String]) -> Result<(), ClientError> {
-        let mut ops = Vec::with_capacity(paths.len());
-        for path in paths {
-            ops.push(MultiOp::Delete {
-                path: self.checked_server_path(path)?,
-                version: -1,
-            });
+        let delete = |path: &String| MultiOp::Delete {
+            path: path.clone(),
+            version: -1,
+        };
+        match self.multi(paths.iter().map(delete).collect()).await? {
+            Some((_, error)) => Err(error),
+            None => Ok(()),
+        }
+    }
+
+    /// Applies all operations or none. Returns the index and the error of the operation that the server refused, if any.
+    ///
+    /// # Errors
+    /// Fails if a path is invalid, the connection is lost or the session has ended.
+    pub async fn multi(
+        &self,
+        mut ops: Vec<MultiOp>,
+    ) -> Result<Option<(usize, ClientError)>, ClientError> {
+        for op in &mut ops {
+            let (MultiOp::Create {
+                create: CreateRequest { path, .. },
+                ..
+            }
+            | MultiOp::Delete { path, .. }
+            | MultiOp::SetData { path, .. }
+            | MultiOp::Check { path, .. }) = op;
+            *path = self.checked_server_path(path)?;
         }
         match self.request(Request::Multi(ops)).await? {
             Response::Multi(results) => {
-                let failed = results.iter().find_map(|result| match result {
-                    MultiResult::Error(code) if *code != 0 => Some(*code),
-                    _ => None,
-                });
-                failed.map_or(Ok(()), |code| Err(ClientError::Code(code)))
+                Ok(results
+                    .iter()
+                    .enumerate()
+                    .find_map(|(at, result)| match result {
+                        MultiResult::Error(code) if *code != 0 => {
+                            Some((at, ClientError::Code(*code)))
+                        }
+                        _ => None,
+                    }))
             }
             other => Err(unexpected_reply(&other)),
         }

@@ -18,7 +18,7 @@ use clap::{Subcommand, ValueEnum};
 use quorate_admin::four_letter::{self, Srvr};
 use quorate_admin::status::StatusPage;
 use quorate_admin::{Role, remote};
-use quorate_settings::{BindAddress, ConfigError, JvmFlags, Settings};
+use quorate_settings::{ConfigError, JvmFlags, Settings};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -146,8 +146,8 @@ pub fn run(command: &Container) -> Result<(), ContainerError> {
 fn mode(config: &Path) -> Result<Role, ContainerError> {
     let settings = Settings::load(config, None, &JvmFlags::load(config)?)?;
     let address = match (&settings.client, &settings.admin) {
-        (Some(client), _) if settings.plain_client_port => local_address(client),
-        (_, Some(admin)) => return mode_from_admin_port(&local_address(&admin.bind)),
+        (Some(client), _) if settings.plain_client_port => client.local_address(),
+        (_, Some(admin)) => return mode_from_admin_port(&admin.bind.local_address()),
         (_, None) => {
             let why = "the server has no client port without TLS; enable the admin port";
             return Err(ContainerError::Status(why.to_owned()));
@@ -169,13 +169,6 @@ fn mode_from_admin_port(address: &str) -> Result<Role, ContainerError> {
         Err(error) => format!("the status of {address} is not valid: {error}"),
     };
     Err(ContainerError::Status(why))
-}
-
-fn local_address(bind: &BindAddress) -> String {
-    match bind {
-        BindAddress::All(port) => format!("127.0.0.1:{port}"),
-        BindAddress::Host(host) => host.to_string(),
-    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use quorate_server::lifecycle::{check, dev, health, serve};
 use quorate_server::log_targets;
 use quorate_settings::PodIdentity;
 use quorate_subcommands::backup::{self, Backup, RestoreArguments};
+use quorate_subcommands::debian::{self, Debian};
 use quorate_subcommands::drill::{self, DrillArguments};
 use quorate_subcommands::ensemble_status;
 use quorate_subcommands::inspect;
@@ -22,6 +23,7 @@ use quorate_subcommands::inspect::Inspect;
 use quorate_subcommands::status;
 use quorate_subcommands::subtrees::{self, SubtreesArguments};
 use quorate_subcommands::tenants::{self, TenantsArguments};
+use quorate_subcommands::transfer::{self, TransferArguments};
 use quorate_tracing_setup::{Levels, Log, LogFormat, Targets};
 
 /// A coordination server that is compatible with Apache ZooKeeper.
@@ -92,6 +94,8 @@ enum Command {
         #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
         admin: String,
     },
+    /// Move the leadership to another voter; run it beside the leader
+    Transfer(TransferArguments),
     /// Print the largest subtrees of a running server
     Subtrees(SubtreesArguments),
     /// Print the tenants' roots and logins as JSON, or revoke a login
@@ -123,6 +127,9 @@ enum Command {
     Restore(RestoreArguments),
     /// Rehearse a recovery: start an isolated copy, check it, and print the recovery time and point
     Drill(DrillArguments),
+    /// Complete the replacement of Debian's zookeeperd
+    #[command(subcommand)]
+    Debian(Debian),
     /// Commands for the health checks and scripts of the images
     #[command(subcommand)]
     Container(ContainerCommand),
@@ -211,6 +218,8 @@ fn main() -> ExitCode {
         Command::AcceptLoss { data_dir } => {
             report(quorate_server::accept_loss::run(&data_dir).map(|effect| println!("{effect}")))
         }
+        Command::Debian(what) => debian::run(&what),
+        Command::Transfer(what) => report(transfer::run(&what)),
         Command::Drill(what) => report(drill::run(&what)),
         Command::Status { admin } => report(status::print(&admin)),
         Command::Ensemble { admin } => report(ensemble_status::print(&admin)),

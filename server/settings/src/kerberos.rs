@@ -99,7 +99,9 @@ pub(super) fn service(r: &Reader, options: &Krb5Options) -> Result<ServiceKerber
     }
     let service = ServiceKerberos {
         principal: principal.parse().map_err(|e| bad(format!("{e}")))?,
-        keytab: r.resolve(keytab),
+        keytab: r
+            .find_file(keytab)
+            .map_err(|why| bad(format!("cannot read the keytab: {why}")))?,
     };
     service.read_keytab().map_err(bad)?;
     Ok(service)

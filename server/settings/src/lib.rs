@@ -69,4 +69,4 @@ pub use runtime::{RuntimeSettings, changed_keys, revision_of};
 pub use sessions::SessionSettings;
 pub use settings::Settings;
 pub use site::{Seed, SiteSettings};
-pub use takeover::{RunningZooKeeper, supported_settings};
+pub use takeover::{OptionDifferences, RunningZooKeeper, supported_settings};

@@ -58,7 +58,8 @@ impl LoginFiles {
     }
 
     /// Returns the path and text of the JAAS file, or `None` if no JAAS file is configured.
-    pub(super) fn jaas_file(&self) -> Option<(&Path, &str)> {
+    #[must_use]
+    pub fn jaas_file(&self) -> Option<(&Path, &str)> {
         let Secret(text) = self.jaas.as_ref()?;
         Some((&self.jaas_path, text))
     }

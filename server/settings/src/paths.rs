@@ -79,7 +79,9 @@ pub(super) fn attribute_to_key(r: &Reader, error: ConfigError) -> ConfigError {
     };
     let names_it = |key: &&str| {
         let value = r.raw(key).filter(|value| !value.is_empty());
-        value.is_some_and(|value| *path == r.resolve(value) || path.as_os_str() == value)
+        value.is_some_and(|value| {
+            path.as_os_str() == value || r.find_file(value).as_ref() == Ok(path)
+        })
     };
     let Some(key) = r.names().find(names_it) else {
         return error;

@@ -182,11 +182,12 @@ impl Settings {
         reader.check_letter_case()?;
         let dynamic = match reader.text("dynamicConfigFile") {
             Some(file) => {
-                let file = reader.resolve(file);
-                let text = read_text(&file).map_err(|e| {
-                    let misspelt = paths::path_syntax_error(&reader, "dynamicConfigFile");
-                    misspelt.unwrap_or_else(|| dynamic_config_error(&file, e))
+                let misspelt = || paths::path_syntax_error(&reader, "dynamicConfigFile");
+                let file = (reader.find_file(file)).map_err(|why| {
+                    misspelt().unwrap_or_else(|| reader.invalid("dynamicConfigFile", why))
                 })?;
+                let text = read_text(&file)
+                    .map_err(|e| misspelt().unwrap_or_else(|| dynamic_config_error(&file, e)))?;
                 Some(Reader::new(&file, &text, &JvmFlags::default()))
             }
             None => None,

@@ -1,8 +1,10 @@
-//! Compares the settings that Quorate would use with those of the ZooKeeper process that it is to replace.
+//! Inspects the ZooKeeper process that Quorate is to replace: its options, files and ports.
 
 use std::fs;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader, read_text};
 
@@ -49,12 +51,7 @@ impl RunningZooKeeper {
         if !program.ends_with("java") || !MAIN_CLASSES.contains(class) {
             return None;
         }
-        // The process may have another working directory, or be in a container.
-        let config = match config.strip_prefix('/') {
-            Some(below_root) => process.join("root").join(below_root),
-            None => process.join("cwd").join(config),
-        };
-        file_id(&config).filter(|found| *found == wanted)?;
+        file_id(&in_process(pid, Path::new(config))).filter(|found| *found == wanted)?;
         let environment = read("environ")?;
         let look_up = |name: &str| {
             let mut variables = environment
@@ -68,8 +65,7 @@ impl RunningZooKeeper {
         Some(Self { pid, flags })
     }
 
-    /// Describes the system properties that Quorate would lose, and those that it would gain, with the file `config` and with
-    /// `flags`.
+    /// Compares the options of the process with those that Quorate would get from the file `config` and from `flags`.
     ///
     /// # Errors
     /// Fails if the file cannot be read.
@@ -77,14 +73,139 @@ impl RunningZooKeeper {
         &self,
         config: &Path,
         flags: &JvmFlags,
-    ) -> Result<(Vec<String>, Vec<String>), ConfigError> {
+    ) -> Result<OptionDifferences, ConfigError> {
         let text = read_text(config)?;
         let [ours, theirs] = [flags, &self.flags].map(|flags| Reader::new(config, &text, flags));
-        Ok((
-            theirs.properties_missing_in(&ours),
-            ours.properties_missing_in(&theirs),
-        ))
+        Ok(OptionDifferences {
+            lost: theirs.properties_missing_in(&ours),
+            gained: ours.properties_missing_in(&theirs),
+            ignored_lines: ours.lines_ignored_by(&theirs),
+        })
     }
+
+    fn entry(&self, name: &str) -> PathBuf {
+        Path::new("/proc").join(self.pid.to_string()).join(name)
+    }
+
+    /// Returns the path under which the process knows its open files and sockets.
+    fn open_files(&self) -> impl Iterator<Item = PathBuf> {
+        let descriptors = fs::read_dir(self.entry("fd"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
+    }
+
+    /// Returns the directory that the process means by `path`, if that is not the one that this process means by it.
+    #[must_use]
+    pub fn other_directory(&self, path: &Path) -> Option<PathBuf> {
+        let theirs = file_id(&in_process(self.pid, path))?;
+        (file_id(path) != Some(theirs)).then(|| {
+            fs::read_link(self.entry("cwd"))
+                .unwrap_or_default()
+                .join(path)
+        })
+    }
+
+    /// Returns the directory of the log that the process has open, unless that is `log_dir`. It opens one at its first write.
+    #[must_use]
+    pub fn other_log_directory(&self, log_dir: &Path) -> Option<PathBuf> {
+        self.open_files().find_map(|file| {
+            let is_log = file.file_name()?.to_str()?.starts_with("log.")
+                && file.parent()?.ends_with("version-2");
+            let directory = file.parent()?.parent().filter(|_| is_log)?;
+            (file_id(&in_process(self.pid, directory)) != file_id(log_dir))
+                .then(|| directory.to_owned())
+        })
+    }
+
+    /// Whether `file` has changed since the process started.
+    #[must_use]
+    pub fn predates(&self, file: &Path) -> bool {
+        let modified = fs::metadata(file).and_then(|file| file.modified()).ok();
+        modified
+            .zip(self.started_at())
+            .is_some_and(|(modified, started)| modified > started)
+    }
+
+    fn started_at(&self) -> Option<SystemTime> {
+        let stat = fs::read_to_string(self.entry("stat")).ok()?;
+        // Field 22 is the start in hundredths of a second since the boot. Field 2, the name, may have spaces.
+        let started: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
+        let uptime: f64 = fs::read_to_string("/proc/uptime")
+            .ok()?
+            .split(' ')
+            .next()?
+            .parse()
+            .ok()?;
+        // Both figures are rounded down.
+        SystemTime::now()
+            .checked_sub(Duration::try_from_secs_f64(uptime - started / 100.0 - 0.02).ok()?)
+    }
+
+    /// Returns the listening TCP addresses of the process, and those of other processes on its network.
+    #[must_use]
+    pub fn listeners(&self) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
+        let own: Vec<PathBuf> = self.open_files().collect();
+        let (mut theirs, mut others) = (Vec::new(), Vec::new());
+        for table in ["net/tcp", "net/tcp6"] {
+            let text = fs::read_to_string(self.entry(table)).unwrap_or_default();
+            for (address, inode) in text.lines().filter_map(listener) {
+                match own.contains(&format!("socket:[{inode}]").into()) {
+                    true => theirs.push(address),
+                    false => others.push(address),
+                }
+            }
+        }
+        (theirs, others)
+    }
+}
+
+/// The options in which Quorate would differ from the running ZooKeeper, described with secrets redacted.
+#[derive(Debug)]
+pub struct OptionDifferences {
+    /// The system properties that Quorate would not get.
+    pub lost: Vec<String>,
+    /// The system properties that only Quorate would get.
+    pub gained: Vec<String>,
+    /// The lines of `zoo.cfg` that only Quorate would apply.
+    pub ignored_lines: Vec<String>,
+}
+
+/// Returns the file that a process means by `path`. It may have another working directory, or be in a container.
+fn in_process(pid: u32, path: &Path) -> PathBuf {
+    let process = Path::new("/proc").join(pid.to_string());
+    match path.strip_prefix("/") {
+        Ok(below_root) => process.join("root").join(below_root),
+        Err(_) => process.join("cwd").join(path),
+    }
+}
+
+/// Parses a line of `/proc/net/tcp` or `tcp6` into the address and the inode of a listening socket.
+fn listener(line: &str) -> Option<(SocketAddr, &str)> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [_, local, _, "0A", _, _, _, _, _, inode, ..] = fields.as_slice() else {
+        return None;
+    };
+    let (host, port) = local.split_once(':')?;
+    // The address is a list of 32-bit words in the machine's byte order.
+    let word = |at: usize| {
+        Some(
+            u32::from_str_radix(host.get(at..at + 8)?, 16)
+                .ok()?
+                .to_ne_bytes(),
+        )
+    };
+    let ip = match word(8) {
+        None => IpAddr::from(word(0)?),
+        Some(second) => IpAddr::from(
+            <[u8; 16]>::try_from([word(0)?, second, word(16)?, word(24)?].concat()).ok()?,
+        ),
+    };
+    Some((
+        SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?),
+        inode,
+    ))
 }
 
 /// Returns the device and the inode of a file.

@@ -1,18 +1,15 @@
 //! `quorate tenants`: lists the roots in the registry of tenants, and revokes the login of one.
 
 use std::io;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use quorate_admin::client::Call;
 use quorate_admin::tenant::{Registry, TENANTS_PATH, TenantAction, TenantReply, TenantRequest};
-use quorate_admin::{remote, token};
 use quorate_zkcli::terminal::{self, Shape};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+use crate::local_admin::LocalAdmin;
 
 /// Number of attempts to revoke a login while the operator changes other tenants.
 const ATTEMPTS_MAX: usize = 10;
@@ -23,12 +20,8 @@ pub struct TenantsArguments {
     /// Revoke the login of this root in all sites and remove its quota. The data stays
     #[arg(long, value_name = "ROOT")]
     revoke: Option<String>,
-    /// URL of the admin port of a server on this machine
-    #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
-    admin: String,
-    /// Data directory of the server, for its admin token; needed if the server does not trust loopback
-    #[arg(long)]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    server: LocalAdmin,
 }
 
 /// Revokes a login if that is requested, and prints the registry as JSON.
@@ -72,10 +65,7 @@ fn revoke(arguments: &TenantsArguments, root: &str) -> io::Result<()> {
 }
 
 fn send<T: DeserializeOwned>(arguments: &TenantsArguments, call: Call) -> io::Result<T> {
-    let directory = arguments.data_dir.as_deref();
-    let token = directory.map_or(Ok(None), token::read_if_present)?;
-    let request = remote::request(&arguments.admin, call, token.as_deref(), TIMEOUT);
-    let answer = remote::block_on(request).map_err(io::Error::other)?;
+    let answer = arguments.server.send(call)?;
     match answer.get("error").and_then(Value::as_str) {
         Some(why) => Err(io::Error::other(format!(
             "{}; run this command beside a serving server, with its --data-dir",

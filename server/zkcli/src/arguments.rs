@@ -40,7 +40,7 @@ Options, with one dash or two:
                        File with the password of --sasl-user [default: QUORATE_SASL_PASSWORD]
   -h, --help           Print this help
 
-`quorate cli help` lists the commands.";
+`quorate cli help` lists the commands, and `quorate cli help COMMAND` describes one.";
 
 /// An error in the command line of `quorate cli`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

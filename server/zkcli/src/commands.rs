@@ -94,6 +94,7 @@ pub async fn run(cx: &mut Context<'_>, parsed: ParsedCommand) -> Result<(), Fail
         "setquota" => quota::set(cx, &parsed).await,
         "stat" => read::stat(cx, parsed).await,
         "sync" => sync(cx, &parsed).await,
+        "watch" => watch::follow(cx, &parsed).await,
         "whoami" => acl::who_am_i(cx).await,
         _ => Err(cx.usage()),
     }

@@ -82,6 +82,12 @@ impl Failure {
         }
     }
 
+    /// Returns the ZooKeeper error code, if the failure has one.
+    #[must_use]
+    pub fn code(&self) -> Option<i32> {
+        self.code
+    }
+
     /// Returns the human-readable message; empty if the error was already printed.
     #[must_use]
     pub fn message(&self) -> &str {

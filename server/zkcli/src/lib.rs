@@ -12,6 +12,8 @@ pub mod arguments;
 pub mod commands;
 pub mod complete;
 pub mod failure;
+pub mod help;
+mod hints;
 pub mod interactive;
 pub mod line;
 pub mod options;
@@ -28,7 +30,7 @@ use std::io::{self, IsTerminal};
 use std::sync::Arc;
 
 use arguments::{Arguments, HELP, SERVER_VARIABLE};
-use output::Events;
+use output::{Events, Output};
 use security::Security;
 use shell::{Next, Shell};
 
@@ -43,9 +45,13 @@ pub fn run(words: Vec<String>) -> u8 {
             println!("{HELP}");
             return 0;
         }
-        Ok(arguments) if arguments.command == ["help"] && !arguments.json => {
-            println!("{}", verbs::listing());
-            return 0;
+        Ok(arguments)
+            if arguments.command.first().is_some_and(|name| name == "help") && !arguments.json =>
+        {
+            let mut out = Output::new(false, Events::new(output::stdout_printer(), false, false));
+            let outcome = shell::print_help(&mut out, arguments.command.get(1).map(String::as_str));
+            out.finish("help", &outcome);
+            return outcome.map_or(FAILED, |()| 0);
         }
         Ok(arguments) => arguments,
         Err(e) => {
@@ -103,8 +109,9 @@ pub fn run(words: Vec<String>) -> u8 {
 
 /// Runs each line of standard input as a command, without prompts.
 fn run_lines(shell: &mut Shell) -> io::Result<()> {
-    for line in script::lines(io::stdin().lock()) {
-        if shell.run_line(&line?) != Next::Continue {
+    for (number, line) in (1..).zip(script::lines(io::stdin().lock())) {
+        let line = line.map_err(|error| io::Error::other(format!("line {number}: {error}")))?;
+        if shell.run_line(&line) != Next::Continue {
             break;
         }
     }

@@ -4,7 +4,7 @@
 //! reply.
 
 use std::fmt::Display;
-use std::io;
+use std::io::{self, IsTerminal};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 
@@ -28,6 +28,8 @@ struct Inner {
     printer: Printer,
     json: bool,
     enabled: bool,
+    /// Whether an event is one line, as for `watch`, instead of zkCli's four.
+    is_compact: bool,
 }
 
 impl Inner {
@@ -43,6 +45,8 @@ impl Inner {
                 zxid,
             } = notice;
             json!({"event": {"state": state, "type": kind, "path": path, "zxid": zxid}}).to_string()
+        } else if self.is_compact {
+            event_line(notice)
         } else {
             event_text(notice)
         };
@@ -60,6 +64,17 @@ fn event_text(notice: &WatchedEvent) -> String {
     )
 }
 
+/// Formats an event as one line.
+fn event_line(notice: &WatchedEvent) -> String {
+    match (&notice.path, notice.state) {
+        (Some(path), _) => format!("{} {}", notice.kind, escaped(path, Shape::Line)),
+        (None, "Disconnected") => {
+            "Disconnected: changes are missed until the next SyncConnected".to_owned()
+        }
+        (None, state) => state.to_owned(),
+    }
+}
+
 /// A shared handle that prints the current client's watch and connection events. It is reused across `connect`
 /// commands.
 #[derive(Clone)]
@@ -74,6 +89,7 @@ impl Events {
             printer,
             json,
             enabled,
+            is_compact: false,
         })))
     }
 
@@ -135,6 +151,7 @@ pub struct Output {
     json: bool,
     events: Events,
     fields: Map<String, Value>,
+    hint: Option<String>,
 }
 
 impl Output {
@@ -145,6 +162,7 @@ impl Output {
             json,
             events,
             fields: Map::new(),
+            hint: None,
         }
     }
 
@@ -173,6 +191,23 @@ impl Output {
         }
     }
 
+    /// Whether a person reads the messages.
+    #[must_use]
+    pub fn shows_hints(&self) -> bool {
+        !self.json && io::stderr().is_terminal()
+    }
+
+    /// Sets the advice that follows the command's output on a terminal.
+    pub fn hint(&mut self, text: impl Into<String>) {
+        self.hint = self.shows_hints().then(|| text.into());
+    }
+
+    /// Prints each later event as one line.
+    pub fn follow_events(&mut self) {
+        self.events.set_enabled(true);
+        self.events.with(|inner| inner.is_compact = true);
+    }
+
     /// Adds a field to the command's JSON result. Does nothing in text mode.
     pub fn field(&mut self, name: &str, value: impl Into<Value>) {
         if self.json {
@@ -197,6 +232,9 @@ impl Output {
             && !failure.message().is_empty()
         {
             write_line(&mut io::stderr().lock(), failure.message(), Shape::Lines);
+        }
+        if let Some(hint) = self.hint {
+            write_line(&mut io::stderr().lock(), &hint, Shape::Line);
         }
     }
 }

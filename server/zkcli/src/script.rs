@@ -1,4 +1,6 @@
 //! Reads the lines of scripts and exports, including files saved on Windows (UTF-16, byte order mark, CRLF).
+//!
+//! A line in a legacy code page is an error: nothing says which code page it is, and a guess would store other text.
 
 use std::io::{self, BufRead, Read};
 use std::iter;
@@ -6,13 +8,24 @@ use std::iter;
 use zk_wire::text_file::decode_text;
 
 /// Maximum length of a line in bytes.
-const LINE_LEN_MAX: u64 = 128 << 20;
+pub(crate) const LINE_LEN_MAX: u64 = 128 << 20;
 
 /// The byte order of UTF-16 input.
 #[derive(Clone, Copy)]
 struct Utf16 {
     mark: [u8; 2],
     newline: [u8; 2],
+}
+
+impl Utf16 {
+    fn is_valid(self, raw: &[u8]) -> bool {
+        let unit = match self.mark {
+            [0xFF, _] => u16::from_le_bytes,
+            _ => u16::from_be_bytes,
+        };
+        let units = raw.as_chunks().0.iter().map(|pair| unit(*pair));
+        char::decode_utf16(units).all(|decoded| decoded.is_ok())
+    }
 }
 
 /// Reads one line. The bytes of a UTF-16 line begin with the byte order mark.
@@ -53,11 +66,34 @@ pub fn lines(mut input: impl BufRead) -> impl Iterator<Item = io::Result<String>
         _ => None,
     };
     let parts = iter::from_fn(move || read_line(&mut input, utf16).transpose());
-    let parts = parts.map(|raw| raw.map(|raw| decode_text(&raw)));
-    parts.flat_map(|part| match part {
-        Ok(text) => text.lines().map(|line| Ok(line.to_owned())).collect(),
+    parts.flat_map(move |raw| match raw {
+        Ok(raw) => decode(&raw, utf16),
         Err(e) => vec![Err(e)],
     })
+}
+
+/// Decodes text that ends with a line feed. It has several lines if carriage returns separate them.
+fn decode(raw: &[u8], utf16: Option<Utf16>) -> Vec<io::Result<String>> {
+    let valid = match (utf16, str::from_utf8(raw)) {
+        (Some(utf16), _) if !utf16.is_valid(raw) => &[],
+        (None, Err(error)) => {
+            let before = raw.split_at(error.valid_up_to()).0;
+            let line_start = before
+                .iter()
+                .rposition(|byte| *byte == b'\r')
+                .map_or(0, |at| at + 1);
+            before.split_at(line_start).0
+        }
+        _ => raw,
+    };
+    let why =
+        "this is not UTF-8; save the file as UTF-8, for example with `iconv -f CP1252 -t UTF-8`";
+    let error = (valid.len() < raw.len()).then(|| Err(io::Error::other(why)));
+    decode_text(valid)
+        .lines()
+        .map(|line| Ok(line.to_owned()))
+        .chain(error)
+        .collect()
 }
 
 #[cfg(test)]
@@ -81,5 +117,17 @@ mod tests {
             assert_eq!(read.unwrap(), ["create /a \u{10a}", "", "ls /"], "{way:?}");
         }
         assert_eq!(lines(&b""[..]).count(), 0);
+    }
+
+    #[test]
+    fn line_in_a_code_page_or_with_a_lone_surrogate_is_an_error_at_its_position() {
+        for input in [
+            &b"a\n5 \x80\n"[..],
+            b"a\r5 \x80\r",
+            b"\xff\xfea\0\n\0\x00\xd8\n\0",
+        ] {
+            let read: Vec<_> = lines(input).map(Result::ok).collect();
+            assert_eq!(read, [Some("a".to_owned()), None], "{input:?}");
+        }
     }
 }

@@ -13,7 +13,7 @@ use super::failure::Failure;
 use super::output::{Events, Output};
 use super::security::Security;
 use super::verbs::{self, Verb};
-use super::{line, options};
+use super::{help, hints, line, options};
 use zk_client::{Client, ClientError, ConnectString, Login, Options, State, Tls};
 
 /// Number of earlier commands that `history` prints, in addition to the `history` command itself.
@@ -26,6 +26,17 @@ pub enum Next {
     Continue,
     /// Exit the shell.
     Quit,
+}
+
+/// Runs `help`, which needs no session.
+pub(crate) fn print_help(out: &mut Output, name: Option<&str>) -> Result<(), Failure> {
+    let text = help::text(name)?;
+    out.lines(&text);
+    out.field("text", text);
+    if name.is_none() {
+        out.hint("`help COMMAND` describes a command, with an example.");
+    }
+    Ok(())
 }
 
 /// The state of the shell: connection settings, current session, command history and last exit code.
@@ -162,7 +173,10 @@ impl Shell {
         let outcome = match verbs::find(name) {
             Some(verb) => self.dispatch(verb, words, &mut out),
             None => {
-                out.warn(verbs::listing());
+                if !out.shows_hints() {
+                    out.warn(verbs::listing());
+                }
+                out.hint(help::suggestion(name));
                 Err(Failure::not_found(name))
             }
         };
@@ -180,14 +194,12 @@ impl Shell {
         let behind = words.get(1..).unwrap_or_default();
         let parsed = options::parse(behind, verb.options, verb.group).map_err(Failure::new)?;
         if parsed.args.len() < verb.args_min || parsed.has("?") {
+            out.hint(format!("`help {}` has an example.", verb.name));
             return Err(Failure::new(verb.usage()));
         }
         let first = parsed.arg(0);
         match verb.name {
-            "help" => {
-                out.lines(verbs::listing());
-                Ok(())
-            }
+            "help" => print_help(out, first),
             "version" => {
                 let version = env!("CARGO_PKG_VERSION");
                 out.line(format_args!("Quorate CLI version: {version}"));
@@ -225,13 +237,20 @@ impl Shell {
             }
             _ => {
                 let client = self.live_client()?;
+                let is_only_command = self.history.is_empty();
                 let mut cx = Context {
                     client: &client,
                     out,
                     verb,
-                    is_only_command: self.history.is_empty(),
+                    is_only_command,
                 };
-                self.runtime.block_on(commands::run(&mut cx, parsed))
+                let outcome = self
+                    .runtime
+                    .block_on(commands::run(&mut cx, parsed.clone()));
+                if let Some(hint) = hints::after(verb.name, &parsed, &outcome, is_only_command) {
+                    out.hint(hint);
+                }
+                outcome
             }
         }
     }

@@ -105,6 +105,7 @@ pub const VERBS: &[Verb] = &[
             flag("s", "sequential"),
             flag("c", "container"),
             valued("t", "ttl"),
+            flag("p", "parents"),
         ],
     ),
     on_path("delete", "[-v version] path", &[valued("v", "version")]),
@@ -117,7 +118,17 @@ pub const VERBS: &[Verb] = &[
         group: Group::AtMostOne,
         ..on_path("delquota", "[-n|-b|-N|-B] path", QUOTA_KINDS)
     },
-    on_path("export", "path [file]", &[]),
+    Verb {
+        lists_options: true,
+        ..on_path(
+            "export",
+            "[-s] path [file]",
+            &[flag(
+                "s",
+                "Skip the znodes that cannot be read, and name them",
+            )],
+        )
+    },
     Verb {
         lists_options: true,
         ..on_path(
@@ -235,6 +246,7 @@ pub const VERBS: &[Verb] = &[
     on_path("stat", "[-w] path", &[flag("w", "watch")]),
     on_path("sync", "path", &[]),
     verb("version", "", &[]),
+    on_path("watch", "path", &[]),
     verb("whoami", "", &[]),
 ];
 

@@ -230,7 +230,10 @@ fn normalized(part: &str) -> Vec<String> {
             _ => line.to_owned(),
         };
         let is_usage = line.starts_with("ZooKeeper -server") || line.starts_with("quorate cli -");
-        let is_usage = is_usage || line.starts_with("\texport ") || line.starts_with("\timport ");
+        let is_usage = is_usage
+            || ["\texport ", "\timport ", "\twatch "]
+                .iter()
+                .any(|own| line.starts_with(own));
         let is_event = line.is_empty() || line.starts_with("WATCHER::");
         if !is_usage
             && !is_event

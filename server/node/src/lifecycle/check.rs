@@ -1,11 +1,16 @@
 //! `quorate serve --check`: reads a server's configuration and data as a start would, and reports the result.
 //!
-//! It changes no file and opens no port, so the ZooKeeper server that Quorate is to replace may be running.
+//! It changes no file and opens no port, so the ZooKeeper server that Quorate is to replace may be running. It then also
+//! compares that server with what Quorate would be.
+
+mod limits;
+mod running;
 
 use std::fmt::Display;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use quorate_backup::Replay;
 use quorate_settings::{
@@ -13,14 +18,20 @@ use quorate_settings::{
 };
 use quorate_tls::ReloadableTls;
 use zk_storage::inspect::dry_run;
+use zk_wire::Zxid;
 
+use self::running::ClientPort;
 use crate::disk::storage_config;
+
+/// How long a running server gets to log what it has applied.
+const LOG_DELAY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 struct Report {
     carried: Vec<String>,
     ignored: Vec<String>,
     notes: Vec<String>,
+    unchecked: Vec<String>,
     blockers: Vec<String>,
 }
 
@@ -37,6 +48,7 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>) -> ExitCode {
         ("Carries over", &report.carried),
         ("Ignored", &report.ignored),
         ("Notes", &report.notes),
+        ("Not checked", &report.unchecked),
         ("Blocks", &report.blockers),
     ] {
         if !lines.is_empty() {
@@ -49,7 +61,12 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>) -> ExitCode {
     if !report.blockers.is_empty() {
         return ExitCode::FAILURE;
     }
-    println!("Nothing blocks a start of Quorate.");
+    match report.unchecked.len() {
+        0 => println!("Nothing blocks a start of Quorate."),
+        count => println!(
+            "Nothing blocks a start of Quorate. That leaves out the {count} points under \"Not checked\"."
+        ),
+    }
     ExitCode::SUCCESS
 }
 
@@ -61,40 +78,32 @@ impl Report {
     fn check(&mut self, config: &Path, pod: Option<&PodIdentity>) -> Result<(), ConfigError> {
         let flags = JvmFlags::load(config)?;
         self.carried = supported_settings(config, &flags)?;
-        self.compare_with_zookeeper(config, &flags)?;
+        let zookeeper = RunningZooKeeper::find(config);
+        match &zookeeper {
+            Some(zookeeper) => self.compare_options(zookeeper, config, &flags)?,
+            None => self.unchecked.push(
+                "the options, directories, ports and logins of ZooKeeper, because no such process of this user runs with this file".to_owned(),
+            ),
+        }
         let settings = Settings::load(config, pod, &flags)?;
         self.ignored.clone_from(&settings.warnings);
         self.note_defaults(&settings);
         self.check_key_stores(&settings);
-        self.check_data(&settings);
-        Ok(())
-    }
-
-    /// Finds the properties from a source that only one of the two reads, such as ZooKeeper's unit or an unused script.
-    fn compare_with_zookeeper(
-        &mut self,
-        config: &Path,
-        flags: &JvmFlags,
-    ) -> Result<(), ConfigError> {
-        let Some(zookeeper) = RunningZooKeeper::find(config) else {
-            self.notes.push(
-                "no ZooKeeper process of this user runs with this file, so options from a service definition were not checked".to_owned(),
-            );
-            return Ok(());
-        };
-        let script = config.with_file_name("java.env");
-        let (lost, gained) = zookeeper.differences(config, flags)?;
-        for property in lost {
-            self.block(format_args!(
-                "ZooKeeper runs with {property}, which Quorate would not get; copy it from process {} to SERVER_JVMFLAGS in {}",
-                zookeeper.pid,
-                script.display()
-            ));
+        let port = ClientPort::of(&settings);
+        // The server is asked first, so that its files must have everything that it reports.
+        let served = port.as_ref().and_then(ClientPort::last_zxid);
+        if let Some(data) = self.check_data(&settings, served) {
+            self.check_limits(&settings, data.database(), port.as_ref());
         }
-        for property in gained {
-            self.block(format_args!(
-                "Quorate would get {property}, which ZooKeeper does not run with; remove it, or move it to zoo.cfg if you want it"
-            ));
+        if served.is_none() {
+            self.unchecked.push(
+                "whether the files have the data that is served, because no server answers srvr at a client port without TLS".to_owned(),
+            );
+        }
+        if let Some(zookeeper) = &zookeeper {
+            self.compare_files(zookeeper, &settings)?;
+            self.compare_ports(zookeeper, &settings);
+            self.compare_logins(&settings, port.as_ref());
         }
         Ok(())
     }
@@ -133,7 +142,8 @@ impl Report {
         }
     }
 
-    fn check_data(&mut self, settings: &Settings) {
+    /// Loads the data, which must reach the transaction `served`.
+    fn check_data(&mut self, settings: &Settings, served: Option<Zxid>) -> Option<Replay> {
         let directory = settings.data_dir.display();
         let owner = settings
             .data_dir
@@ -148,18 +158,42 @@ impl Report {
                 "the data belongs to the user with the id {owner}; run this check and the server as that user"
             ));
         }
-        let mut replay = Replay::default();
-        match dry_run(&storage_config(settings), &mut replay) {
+        let load = || {
+            let mut replay = Replay::default();
+            dry_run(&storage_config(settings), &mut replay)
+                .map(|found| found.map(|found| (found.last, replay)))
+        };
+        let lacks = |last: Zxid| served.filter(|served| *served > last);
+        let mut loaded = load();
+        // A follower applies a transaction when a quorum has it, which may be before its own log has.
+        if matches!(&loaded, Ok(Some((last, _))) if lacks(*last).is_some()) {
+            drop(loaded);
+            std::thread::sleep(LOG_DELAY_MAX);
+            loaded = load();
+        }
+        match loaded {
             Err(error) => self.block(error),
+            Ok(None) if lacks(Zxid::ZERO).is_some() => self.block(format_args!(
+                "{directory} has no data, but the running server has; set dataDir to the absolute path of its directory"
+            )),
             Ok(None) => self.notes.push(format!("{directory} has no data, so the server would start empty")),
-            Ok(Some(_)) if !replay.mismatches.is_empty() => self.block(format_args!(
+            Ok(Some((_, replay))) if !replay.mismatches.is_empty() => self.block(format_args!(
                 "the data does not match the digests in its log; see quorate inspect data-dir {directory}"
             )),
-            Ok(Some(found)) => self.carried.push(format!(
-                "the data in {directory}: {} znodes, up to transaction {}",
-                replay.node_count(),
-                found.last
-            )),
+            Ok(Some((last, replay))) => {
+                match lacks(last) {
+                    Some(served) => self.block(format_args!(
+                        "the data in {directory} ends at transaction {last}, but the running server is at {served}; \
+                         check that dataDir and dataLogDir name its directories"
+                    )),
+                    None => self.carried.push(format!(
+                        "the data in {directory}: {} znodes, up to transaction {last}",
+                        replay.node_count()
+                    )),
+                }
+                return Some(replay);
+            }
         }
+        None
     }
 }

@@ -4,7 +4,7 @@
 //! ones, so members that needed a quorum to be healthy could never form one.
 
 use std::io::{self, ErrorKind, Read};
-use std::net::{Ipv4Addr, Shutdown, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
@@ -67,10 +67,7 @@ pub fn check_dev(servers: u16, first_port: u16) -> Result<(), HealthError> {
 }
 
 fn check(bind: &BindAddress) -> Result<(), HealthError> {
-    let address = match bind {
-        BindAddress::All(port) => format!("{}:{port}", Ipv4Addr::LOCALHOST),
-        BindAddress::Host(host) => host.to_string(),
-    };
+    let address = bind.local_address();
     probe(&address, RESPONSE_TIMEOUT).map_err(|e| HealthError::NoResponse(address.clone(), e))?;
     println!("The server responds at {address}");
     Ok(())

@@ -80,9 +80,7 @@ impl Sample {
 
     /// The most memory that the data may take, if it takes `data` now.
     fn capacity(self, data: u64) -> u64 {
-        let share = (self.limit / 4 * 3)
-            .saturating_sub(BASE_BYTES)
-            .max(self.limit / 4);
+        let share = data_share(self.limit);
         match self.spare(3) {
             // The leader compares the capacity with its own tree, which may be more compact. A small tree is not the
             // cause of the shortage.
@@ -90,6 +88,12 @@ impl Sample {
             _ => share,
         }
     }
+}
+
+/// Returns the most memory that the data may take under this memory limit.
+#[must_use]
+pub fn data_share(limit: u64) -> u64 {
+    (limit / 4 * 3).saturating_sub(BASE_BYTES).max(limit / 4)
 }
 
 /// Returns the most bytes that any one queue may hold at present.

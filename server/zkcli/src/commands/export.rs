@@ -1,35 +1,51 @@
 //! The command `export`, which writes a subtree in the format of [`super::export_file`].
 
-use std::collections::VecDeque;
+mod walk;
+
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use futures::future::try_join_all;
 use tempfile::NamedTempFile;
-use zk_client::{Client, NodeData};
-use zk_wire::Acl;
+use zk_client::{Client, ClientError};
 use zk_wire::client::ErrorCode;
 
+use self::walk::{Found, Walk};
 use super::Context;
-use super::export_file::{HEADER, Node, TRAILER, below};
-use super::subtree::{BATCH_LEN, Progress, read};
+use super::export_file::{HEADER, TRAILER, below};
+use super::subtree::{NOT_CARRIED, Progress, resume};
 use crate::failure::{AtPath, Failure};
 use crate::options::ParsedCommand;
+use crate::output::Output;
+
+#[derive(Default)]
+struct Counts {
+    exported: u64,
+    ephemerals: u64,
+    skipped: u64,
+}
 
 pub(super) async fn export(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
-    let root = cx.required_arg(parsed, 0)?;
+    let (root, skips) = (cx.required_arg(parsed, 0)?, parsed.has("s"));
     cx.client.sync(root).await.at(root)?;
-    cx.client.exists(root, false).await.at(root)?;
-    let (exported, ephemerals) = match parsed.arg(1).filter(|name| *name != "-") {
+    resume(cx.client, async |_| cx.client.exists(root, false).await)
+        .await
+        .at(root)?;
+    let has_quotas = has_quotas(cx.client, root).await.at(root)?;
+    let walk = Walk::new(cx.client, root);
+    let Counts {
+        exported,
+        ephemerals,
+        skipped,
+    } = match parsed.arg(1).filter(|name| *name != "-") {
         None => {
             cx.check_streams_are_free()?;
-            write_subtree(cx, root, io::stdout()).await?
+            write_file(walk, skips, cx.out, io::stdout()).await?
         }
         Some(name) => {
             let failed = |error| Failure::new(format!("cannot write {name}: {error}"));
             // Write to a temporary file and rename it at the end, so that a failure leaves an existing file intact.
             let mut file = temporary_beside(Path::new(name)).map_err(failed)?;
-            let counts = write_subtree(cx, root, &mut file).await?;
+            let counts = write_file(walk, skips, cx.out, &mut file).await?;
             file.as_file().sync_all().map_err(failed)?;
             file.persist(name).map_err(|error| failed(error.error))?;
             counts
@@ -38,9 +54,37 @@ pub(super) async fn export(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Resu
     cx.out.warn(format_args!(
         "Exported {exported} znodes, and left out {ephemerals} ephemeral ones"
     ));
+    if skipped > 0 {
+        cx.out
+            .warn(format_args!("Skipped {skipped} znodes with their subtrees"));
+    }
+    cx.out.warn(NOT_CARRIED);
+    if has_quotas {
+        let quotas = below(QUOTAS, root);
+        cx.out.warn(format_args!(
+            "This subtree has quotas: `ls -R {quotas}` lists them"
+        ));
+    }
     cx.out.field("exported", exported);
     cx.out.field("ephemerals", ephemerals);
+    cx.out.field("skipped", skipped);
+    cx.out.field("hasQuotas", has_quotas);
     Ok(())
+}
+
+/// The znode below which the servers keep quotas.
+const QUOTAS: &str = "/zookeeper/quota";
+
+/// Whether a quota is set at or below `root`. A chroot hides the quotas.
+async fn has_quotas(client: &Client, root: &str) -> Result<bool, ClientError> {
+    match resume(client, async |_| {
+        client.exists(&below(QUOTAS, root), false).await
+    })
+    .await
+    {
+        Err(error) if error.is(ErrorCode::NoNode) || error.is(ErrorCode::NoAuth) => Ok(false),
+        found => found.map(|stat| stat.num_children > 0),
+    }
 }
 
 fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
@@ -52,98 +96,49 @@ fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
     NamedTempFile::new_in(std::path::absolute(path)?.parent().unwrap_or(path))
 }
 
-/// The children of one znode that are still to be written.
-struct Siblings {
-    parent: String,
-    /// The names that have not been read, in descending order.
-    unread: Vec<String>,
-    read: VecDeque<(String, NodeData, Vec<Acl>)>,
-}
-
-impl Siblings {
-    fn new(parent: String, mut unread: Vec<String>) -> Self {
-        unread.sort_unstable_by(|a, b| b.cmp(a));
-        Self {
-            parent,
-            unread,
-            read: VecDeque::new(),
-        }
-    }
-
-    /// Returns the next znode that still exists, with its path below `root`.
-    async fn next(
-        &mut self,
-        client: &Client,
-        root: &str,
-    ) -> Result<Option<(String, NodeData, Vec<Acl>)>, Failure> {
-        while self.read.is_empty() && !self.unread.is_empty() {
-            let names = self
-                .unread
-                .drain(self.unread.len().saturating_sub(BATCH_LEN)..)
-                .rev();
-            let paths = names.map(|name| below(&self.parent, &format!("/{name}")));
-            let reads = paths.map(async |path| {
-                let absolute = below(root, &path);
-                let found = read(client, &absolute).await.at(&absolute)?;
-                Ok::<_, Failure>(found.map(|(node, acl)| (path, node, acl)))
-            });
-            self.read
-                .extend(try_join_all(reads).await?.into_iter().flatten());
-        }
-        Ok(self.read.pop_front())
-    }
-}
-
-/// Writes the file, and returns the numbers of exported and of ephemeral znodes.
-async fn write_subtree(
-    cx: &mut Context<'_>,
-    root: &str,
+/// Writes the file. A znode that cannot be exported is an error, unless `skips` is set.
+async fn write_file(
+    mut walk: Walk<'_, impl walk::Tree>,
+    skips: bool,
+    out: &mut Output,
     output: impl Write,
-) -> Result<(u64, u64), Failure> {
+) -> Result<Counts, Failure> {
     let mut output = BufWriter::new(output);
     let failed = |error| Failure::new(format!("cannot write the export: {error}"));
     writeln!(output, "{HEADER}").map_err(failed)?;
-    let (mut progress, mut ephemerals) = (Progress::new("exported"), 0);
-    let mut stack = vec![Siblings::new("/".to_owned(), vec![String::new()])];
-    while let Some(siblings) = stack.last_mut() {
-        let Some((path, NodeData { data, stat }, acl)) = siblings.next(cx.client, root).await?
-        else {
-            stack.pop();
-            continue;
-        };
-        if stat.ephemeral_owner != 0 {
-            ephemerals += 1;
-            continue;
+    let (mut progress, mut counts) = (Progress::new("exported"), Counts::default());
+    while let Some(found) = walk.next().await? {
+        match found {
+            Found::Line(line) => {
+                writeln!(output, "{line}").map_err(failed)?;
+                progress.advance(out);
+            }
+            Found::Ephemeral => counts.ephemerals += 1,
+            Found::Refused(failure) if progress.count == 0 => return Err(failure),
+            Found::Refused(failure) if skips => {
+                out.warn(format_args!("Skipped: {}", failure.message()));
+                counts.skipped += 1;
+            }
+            Found::Refused(failure) => {
+                out.warn("To leave out the znodes that cannot be exported, add -s");
+                return Err(failure);
+            }
         }
-        let absolute = below(root, &path);
-        if acl.iter().any(is_masked) {
-            return Err(Failure::new(format!(
-                "the server hides the password hashes in the ACL of {absolute}; log in as a user with the permission a on it"
-            )));
-        }
-        if stat.num_children > 0 {
-            let mut names = match cx.client.children(&absolute, false).await {
-                Err(error) if error.is(ErrorCode::NoNode) => continue,
-                listed => listed.at(&absolute)?.0,
-            };
-            // The servers' own subtree describes their members and quotas.
-            names.retain(|name| absolute != "/" || name != "zookeeper" || cx.client.has_chroot());
-            stack.push(Siblings::new(path.clone(), names));
-        }
-        writeln!(output, "{}", Node { path, data, acl }.to_line()).map_err(failed)?;
-        progress.advance(cx.out);
     }
     if progress.count == 0 {
         return Err(Failure::new(format!(
-            "{root} is ephemeral or was deleted, so there is nothing to export"
+            "{} is ephemeral or was deleted, so there is nothing to export",
+            walk.root
         )));
     }
     writeln!(output, "{TRAILER}")
         .and_then(|()| output.flush())
         .map_err(failed)?;
-    Ok((progress.count, ephemerals))
+    Ok(Counts {
+        exported: progress.count,
+        ..counts
+    })
 }
 
-fn is_masked(Acl { id, .. }: &Acl) -> bool {
-    id.scheme.as_deref() == Some("digest") && id.id.as_deref().is_some_and(|id| id.ends_with(":x"))
-}
+#[cfg(test)]
+mod tests;

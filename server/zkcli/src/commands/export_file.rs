@@ -27,6 +27,8 @@ pub(crate) struct Node {
     pub(crate) path: String,
     pub(crate) data: Option<Bytes>,
     pub(crate) acl: Vec<Acl>,
+    /// The number of the next sequential child, unless creating the children gives the same and none is sequential.
+    pub(crate) counter: Option<u32>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -39,6 +41,8 @@ struct NodeLine {
     base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     acl: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    counter: Option<u32>,
 }
 
 /// Joins the path of a root and a path that is relative to it.
@@ -64,7 +68,8 @@ fn is_fragile(c: char) -> bool {
 }
 
 impl Node {
-    pub(crate) fn to_line(&self) -> String {
+    /// Returns the znode's line, or the reason why an import could not read it.
+    pub(crate) fn to_line(&self) -> Result<String, String> {
         let text = self
             .data
             .as_deref()
@@ -73,26 +78,42 @@ impl Node {
             text.filter(|text| !text.contains(|c: char| c.is_control() && !"\t\n\r".contains(c)));
         let entry = |Acl { perms, id }: &Acl| {
             let [scheme, id] = [&id.scheme, &id.id].map(|part| part.as_deref().unwrap_or_default());
-            format!("{scheme}:{id}:{}", letters(*perms))
+            let text = format!("{scheme}:{id}:{}", letters(*perms));
+            match parse_acl([text.as_str()].into_iter()) {
+                Ok(_) if !scheme.contains(':') => Ok(text),
+                _ => Err(format!(
+                    "ZooKeeper does not allow the entry {text:?} of its ACL"
+                )),
+            }
         };
+        let acl = self.acl.iter().map(entry).collect::<Result<_, _>>()?;
         let line = NodeLine {
             path: self.path.clone(),
             data: text.map(str::to_owned),
             base64: self.data.as_deref().filter(|_| text.is_none()).map(base64),
-            acl: (self.acl != [Acl::world(ALL)]).then(|| self.acl.iter().map(entry).collect()),
+            acl: (self.acl != [Acl::world(ALL)]).then_some(acl),
+            counter: self.counter,
         };
         let json = serde_json::to_string(&line).expect("strings have a JSON form");
-        json.chars()
+        let line = json
+            .chars()
             .fold(String::with_capacity(json.len()), |mut line, c| {
                 match is_fragile(c) {
                     true => write!(line, "\\u{:04x}", u32::from(c)).expect("a string can grow"),
                     false => line.push(c),
                 }
                 line
-            })
+            });
+        match (line.len() as u64) < script::LINE_LEN_MAX / 2 {
+            true => Ok(line),
+            false => Err("its value is too large for a line of the file".to_owned()),
+        }
     }
 
     fn parse(text: &str) -> Result<Self, String> {
+        if text.trim_end().ends_with(',') {
+            return Err("remove the comma at the end: each line is one JSON object".to_owned());
+        }
         let line: NodeLine = serde_json::from_str(text).map_err(|error| {
             let why = error
                 .to_string()
@@ -113,6 +134,7 @@ impl Node {
             path: line.path,
             data: data.map(Bytes::from),
             acl,
+            counter: line.counter,
         })
     }
 }
@@ -254,8 +276,9 @@ mod tests {
                     path: "/".to_owned(),
                     data: data.map(Bytes::copy_from_slice),
                     acl,
+                    counter: data.map(|_| 7),
                 };
-                let line = node.to_line();
+                let line = node.to_line().unwrap();
                 assert!(!line.contains(is_fragile), "{line}");
                 assert_eq!(
                     read(&format!("{HEADER}\n{line}\n{TRAILER}")),
@@ -294,6 +317,10 @@ mod tests {
                 "line 4: /ab/c needs a line for /ab",
             ),
             (file(&["/", "/.."]), "line 3: Invalid path"),
+            (
+                file(&["/"]).replace(TRAILER, r#"{"end":true},"#),
+                "line 4: remove the comma",
+            ),
             (root(r#""date":"""#), "line 2: unknown field `date`"),
             (root(r#""data":"","base64":"""#), "either data or base64"),
             (root(r#""base64":"!""#), "base64: "),

@@ -1,9 +1,47 @@
-//! The commands `addWatch` and `removewatches`.
+//! The commands `watch`, `addWatch` and `removewatches`.
+
+use tokio::signal::unix::{SignalKind, signal};
+use zk_wire::client::ErrorCode;
 
 use super::Context;
 use crate::failure::{AtPath, Failure};
 use crate::options::ParsedCommand;
 use zk_client::{WatchSelector, keeper_message};
+
+/// Prints the changes of a subtree until Ctrl-C.
+pub(super) async fn follow(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
+    if !cx.is_only_command {
+        return Err(Failure::new(
+            "watch runs until Ctrl-C, so it must be the only command; here, addWatch prints the same events",
+        ));
+    }
+    let mut interrupt = signal(SignalKind::interrupt())
+        .map_err(|e| Failure::new(format!("cannot handle Ctrl-C: {e}")))?;
+    let exists = match cx.client.exists(path, false).await {
+        Err(error) if error.is(ErrorCode::NoNode) => false,
+        found => found.map(|_| true).at(path)?,
+    };
+    cx.out.follow_events();
+    cx.client
+        .add_watch(path, true)
+        .await
+        .at(path)
+        .inspect_err(|_| cx.out.warn("watch needs ZooKeeper 3.6 or newer"))?;
+    let remark = if exists {
+        ""
+    } else {
+        ", which does not exist yet"
+    };
+    cx.out.warn(format_args!(
+        "Watching {path}{remark}. Press Ctrl-C to stop"
+    ));
+    cx.out.field("path", path);
+    tokio::select! {
+        _ = interrupt.recv() => Ok(()),
+        () = cx.client.wait_ended() => Err(Failure::new("the session has ended, and with it the watch")),
+    }
+}
 
 pub(super) async fn add_watch(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
     let path = cx.required_arg(parsed, 0)?;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use zk_wire::Acl;
+use zk_wire::client::ErrorCode;
 use zk_wire::data::perms;
 
 use super::{Context, acl, format};
@@ -62,9 +63,45 @@ pub(super) async fn create(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Resu
         None => vec![Acl::world(perms::ALL)],
         Some(text) => acl::parse(cx.out, text)?,
     };
+    if parsed.has("p") {
+        validate(path, mode.is_sequential()).map_err(Failure::new)?;
+        create_parents(cx, path).await?;
+    }
     let created = cx.client.create(path, data, acl, mode).await.at(path)?;
     cx.out.line(format_args!("Created {created}"));
     cx.out.field("path", created);
+    Ok(())
+}
+
+/// Creates the missing ancestors of `path`, without data and open to all. An existing one needs no permission.
+async fn create_parents(cx: &Context<'_>, path: &str) -> Result<(), Failure> {
+    let ancestors = path
+        .rmatch_indices('/')
+        .filter(|(at, _)| *at > 0)
+        .map(|(at, _)| path.split_at(at).0);
+    let mut missing = Vec::new();
+    for ancestor in ancestors {
+        match cx.client.exists(ancestor, false).await {
+            Err(error) if error.is(ErrorCode::NoNode) => missing.push(ancestor),
+            Err(error) if !error.is(ErrorCode::NoAuth) => return Err(error).at(ancestor),
+            _ => break,
+        }
+    }
+    for ancestor in missing.into_iter().rev() {
+        match cx
+            .client
+            .create(
+                ancestor,
+                None,
+                vec![Acl::world(perms::ALL)],
+                CreateMode::Persistent,
+            )
+            .await
+        {
+            Err(error) if !error.is(ErrorCode::NodeExists) => return Err(error).at(ancestor),
+            _ => {}
+        }
+    }
     Ok(())
 }
 

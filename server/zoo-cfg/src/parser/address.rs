@@ -13,6 +13,17 @@ pub enum BindAddress {
     Host(HostPort),
 }
 
+impl BindAddress {
+    /// Returns the `host:port` at which a process on the same machine reaches this listener.
+    #[must_use]
+    pub fn local_address(&self) -> String {
+        match self {
+            Self::All(port) => format!("127.0.0.1:{port}"),
+            Self::Host(host) => host.to_string(),
+        }
+    }
+}
+
 impl std::fmt::Display for BindAddress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {

@@ -11,7 +11,7 @@ use super::{ConfigError, Reader, jaas, read_text};
 pub fn read(r: &Reader) -> Result<Option<(String, Secret)>, ConfigError> {
     let switch = r.system_property("zookeeper.sasl.client");
     let is_on = switch.is_none_or(|value| value.eq_ignore_ascii_case("true"));
-    let Some(path) = &jaas::path(r)?.filter(|_| is_on) else {
+    let Some(path) = &is_on.then(|| jaas::path(r)).transpose()?.flatten() else {
         return Ok(None);
     };
     let name = r.system_property("zookeeper.sasl.clientconfig");

@@ -2,8 +2,11 @@
 //!
 //! Supports quotes, `export`, `+=`, `$NAME`, `${NAME}`, `${NAME:-default}` and `. FILE`. Other statements, and
 //! everything inside conditionals, loops and functions, are skipped and reported.
+//!
+//! Text that is not evaluated may still hold a security setting. So the `-D` names in it are never dropped: they stay in
+//! the reported statement, or in the variable's value as options with an unknown value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::path::Path;
 use std::str::Chars;
@@ -27,7 +30,7 @@ const FLAG_SUFFIXES: [&str; 5] = [
 /// Maximum number of files that the scripts may source, which also ends a recursion.
 const SOURCED_MAX: usize = 16;
 
-/// Returns the text of a file, or `None` if it cannot be read.
+/// Returns the text of a file, or `None` if it cannot be read. A `*` in the file's name selects several files.
 pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
 type Input<'a> = Peekable<Chars<'a>>;
@@ -37,6 +40,8 @@ pub(super) struct Shell<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
     read_file: ReadFile<'a>,
     sourced: usize,
+    /// The words of the last `for` loop.
+    loop_words: Vec<String>,
     /// Maps each assigned variable to the file that last assigned it and to its value.
     assigned: BTreeMap<String, (&'static str, String)>,
 }
@@ -79,6 +84,25 @@ fn enclosed(input: &mut Input<'_>, open: char, close: char) -> String {
     input.take_while(is_inside).collect()
 }
 
+/// Returns the names of the system properties that occur anywhere in `text`.
+pub(super) fn property_names(text: &str) -> impl Iterator<Item = &str> {
+    let names = text.split("-D").skip(1).filter_map(|rest| {
+        // The prefix may come from a variable.
+        let rest = rest.trim_start_matches([UNKNOWN, '.']);
+        rest.split(|c: char| !is_name_char(&c) && !".-".contains(c))
+            .next()
+    });
+    names.filter(|name| !name.is_empty())
+}
+
+/// Returns the placeholder for a value that would have been made from `text`.
+fn unknown_from(text: &str) -> String {
+    let names: BTreeSet<&str> = property_names(text).collect();
+    names.into_iter().fold(UNKNOWN.into(), |value, name| {
+        format!("{value} -D{name}={UNKNOWN}")
+    })
+}
+
 impl<'a> Shell<'a> {
     pub(super) fn new(
         environment: &'a dyn Fn(&str) -> Option<String>,
@@ -88,6 +112,7 @@ impl<'a> Shell<'a> {
             environment,
             read_file,
             sourced: 0,
+            loop_words: Vec::new(),
             assigned: BTreeMap::new(),
         }
     }
@@ -126,13 +151,70 @@ impl<'a> Shell<'a> {
             return None;
         }
         self.sourced += 1;
-        let is_certain = path.starts_with('/') && !path.contains(UNKNOWN);
-        let name = Some(path.rsplit('/').next()?).filter(|name| !name.contains(UNKNOWN))?;
-        let path = match is_certain {
-            true => path.into(),
-            false => Path::new(&self.value("ZOOCFGDIR")?).join(name),
+        if path.starts_with('/') && !path.contains([UNKNOWN, '*']) {
+            return Some(((self.read_file)(Path::new(path))?, true));
+        }
+        // A name that is entirely unknown is most likely the variable of a loop.
+        let texts: Vec<String> = match path
+            .strip_suffix(UNKNOWN)
+            .filter(|rest| rest.is_empty() || rest.ends_with('/'))
+        {
+            Some(directory) => self
+                .loop_words
+                .iter()
+                .filter_map(|word| self.possible_text(&format!("{directory}{word}")))
+                .collect(),
+            None => self.possible_text(path).into_iter().collect(),
         };
-        Some(((self.read_file)(&path)?, is_certain))
+        (!texts.is_empty()).then(|| (texts.join("\n"), false))
+    }
+
+    /// Returns the text of the files that a partly unknown `path` may name.
+    fn possible_text(&self, path: &str) -> Option<String> {
+        let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let directory = match path.starts_with('/') && !directory.contains(UNKNOWN) {
+            true => format!("{directory}/"),
+            // Only the part behind the unknown one is kept, as in `$(dirname "$0")/conf.d`.
+            false => {
+                let known = directory.rsplit(UNKNOWN).next().unwrap_or_default();
+                let own = self.value("ZOOCFGDIR")?;
+                let nested = Path::new(&own)
+                    .join(known.trim_start_matches('/'))
+                    .join(name.replace(UNKNOWN, "*"));
+                if let Some(text) = (self.read_file)(&nested) {
+                    return Some(text);
+                }
+                own
+            }
+        };
+        (self.read_file)(&Path::new(&directory).join(name.replace(UNKNOWN, "*")))
+    }
+
+    /// Returns the placeholder for the unevaluated `text` of an expansion or a command. It considers the variables that the
+    /// text names, and the files that it gives to `cat` or reads with `<`.
+    fn unevaluated(&self, text: &str) -> String {
+        let names: BTreeSet<&str> = text
+            .split(|c| !is_name_char(&c))
+            .filter(|name| !name.is_empty())
+            .collect();
+        let mut found: Vec<String> = names
+            .into_iter()
+            .filter_map(|name| self.value(name))
+            .map(|value| unknown_from(&value))
+            .collect();
+        found.push(text.to_owned());
+        let files = text
+            .trim_start()
+            .strip_prefix("cat ")
+            .or(text.trim_start().strip_prefix('<'));
+        // Nested commands are not followed, which bounds the recursion.
+        if let Some(files) =
+            files.filter(|files| !files.contains(['`', '<']) && !files.contains("cat "))
+        {
+            let paths = self.statement(&mut files.chars().peekable()).words;
+            found.extend(paths.iter().filter_map(|path| self.possible_text(path)));
+        }
+        unknown_from(&found.join(" "))
     }
 
     /// Like [`Self::run`], inside of `outer` conditions.
@@ -157,6 +239,9 @@ impl<'a> Shell<'a> {
             depth = depth.saturating_sub(count(&["fi", "esac", "done", "}"]));
             follows_chain = is_chained;
             let line = || lines - rest.clone().filter(|c| *c == '\n').count();
+            if let Some(at) = words.iter().position(|word| word == "for") {
+                self.loop_words = words.iter().skip(at + 3).cloned().collect();
+            }
             if let Some((text, is_found)) = self.sourced_text(&words) {
                 let (line, inner) = (
                     line(),
@@ -174,10 +259,10 @@ impl<'a> Shell<'a> {
                     // This assignment cannot be evaluated, so keep the variable's earlier JVM flags. The skipped
                     // statement is reported below.
                     (false, _) if holds_flags(name) => continue,
-                    (false, _) => UNKNOWN.into(),
+                    (false, _) => unknown_from(&self.value(name).unwrap_or_default()),
                 };
                 let value = if value.len() > VALUE_LEN_MAX {
-                    UNKNOWN.into()
+                    unknown_from(&value)
                 } else {
                     value
                 };
@@ -201,10 +286,7 @@ impl<'a> Shell<'a> {
                     escaped => word.push(escaped.unwrap_or(c)),
                 },
                 '$' => word += &self.expansion(input),
-                '`' => {
-                    enclosed(input, c, c);
-                    word.push(UNKNOWN);
-                }
+                '`' => word += &self.unevaluated(&enclosed(input, c, c)),
                 _ if is_quoted => word.push(c),
                 '\'' => word += &enclosed(input, c, c),
                 '#' if word.is_empty() => while input.next_if(|c| *c != '\n').is_some() {},
@@ -221,16 +303,13 @@ impl<'a> Shell<'a> {
         statement
     }
 
-    /// Parses and evaluates the expansion that follows a `$`. Returns `UNKNOWN` if it cannot be evaluated.
+    /// Parses and evaluates the expansion that follows a `$`. Returns a placeholder if it cannot be evaluated.
     fn expansion(&self, input: &mut Input<'_>) -> String {
-        let value = match input.next_if(|c| matches!(c, '(' | '{')) {
-            Some('(') => {
-                enclosed(input, '(', ')');
-                None
-            }
+        match input.next_if(|c| matches!(c, '(' | '{')) {
+            Some('(') => self.unevaluated(&enclosed(input, '(', ')')),
             Some(_) => {
                 let inner = enclosed(input, '{', '}');
-                match inner.split_once(":-") {
+                let value = match inner.split_once(":-") {
                     Some((name, default)) => {
                         let default = Some(default.trim_matches('"').to_owned())
                             .filter(|text| !text.contains(['$', '`']));
@@ -238,14 +317,18 @@ impl<'a> Shell<'a> {
                             .filter(|value| !value.is_empty())
                             .or(default)
                     }
-                    None => self.value_or_no_flags(&inner),
-                }
+                    None => self
+                        .value_or_no_flags(&inner)
+                        .filter(|_| inner.chars().all(|c| is_name_char(&c))),
+                };
+                value.unwrap_or_else(|| self.unevaluated(&inner))
             }
             None => match std::iter::from_fn(|| input.next_if(is_name_char)).collect::<String>() {
-                name if name.is_empty() => Some("$".to_owned()),
-                name => self.value_or_no_flags(&name),
+                name if name.is_empty() => "$".to_owned(),
+                name => self
+                    .value_or_no_flags(&name)
+                    .unwrap_or_else(|| UNKNOWN.into()),
             },
-        };
-        value.unwrap_or_else(|| UNKNOWN.into())
+        }
     }
 }

@@ -34,6 +34,31 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     Ok(decode_text(&raw))
 }
 
+/// Maximum number of files that one pattern selects.
+const MATCHES_MAX: usize = 64;
+
+/// Returns the files that `path` selects if its name has a `*`, in order. Otherwise returns `path`.
+pub(super) fn matching_files(path: &Path) -> Vec<PathBuf> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let Some(((start, _), (_, end))) = name.split_once('*').zip(name.rsplit_once('*')) else {
+        return vec![path.to_owned()];
+    };
+    let entries = path
+        .parent()
+        .and_then(|directory| fs::read_dir(directory).ok());
+    let matches = entries.into_iter().flatten().flatten().filter(|entry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        name.strip_prefix(start)
+            .is_some_and(|rest| rest.ends_with(end))
+    });
+    let mut paths: Vec<PathBuf> = matches
+        .map(|entry| entry.path())
+        .take(MATCHES_MAX)
+        .collect();
+    paths.sort();
+    paths
+}
+
 /// The file system to which the paths in a configuration refer.
 pub(super) enum Files {
     /// The file system of this process.

@@ -6,9 +6,9 @@
 use std::cell::RefCell;
 use std::path::Path;
 
-use super::env_file::{ReadFile, Shell, UNKNOWN};
+use super::env_file::{ReadFile, Shell, UNKNOWN, property_names};
 use super::error::ConfigError;
-use super::files::read_text;
+use super::files::{matching_files, read_text};
 use super::java_words::{option_file_words, unquoted, words};
 use crate::keys::unprefixed;
 
@@ -175,10 +175,16 @@ impl JvmFlags {
     ) -> Result<Self, ConfigError> {
         // A script that exists and cannot be read may have security settings.
         let failure = RefCell::new(None);
-        let read_file = |path: &Path| {
+        let read_one = |path: &Path| {
             let is_missing = path.try_exists().is_ok_and(|_| !path.is_file());
             let read = (!is_missing).then(|| read_text(path))?;
             read.map_err(|error| failure.replace(Some(error))).ok()
+        };
+        let read_file = |path: &Path| {
+            let texts = matching_files(path)
+                .into_iter()
+                .filter_map(|path| read_one(&path));
+            texts.reduce(|all, text| all + "\n" + &text)
         };
         let real = |path: &Path| path.canonicalize().ok();
         let is_debian = directory
@@ -234,13 +240,9 @@ impl JvmFlags {
                 let paths = paths.filter_map(|rest| rest.split_whitespace().next());
                 let options = paths.filter_map(|path| read_file(Path::new(path)));
                 let text = options.fold(statement.clone(), |all, options| all + " " + &options);
-                let names = text
-                    .split("-D")
-                    .skip(1)
-                    .filter_map(|rest| rest.split(|c: char| !is_name_char(c)).next());
                 flags.unevaluated.extend(
-                    names
-                        .filter(|name| name.contains('.'))
+                    property_names(&text)
+                        .filter(|name| name.contains('.') || is_security_key(name))
                         .map(|name| (*file, name.to_owned())),
                 );
             }
@@ -342,14 +344,14 @@ impl JvmFlags {
     ) -> Result<Vec<String>, ConfigError> {
         let mut warnings = self.warnings.clone();
         for (file, name) in &self.unevaluated {
-            let key = unprefixed(name);
+            let key = unprefixed(name.trim_start_matches('.'));
             if is_set(key) {
                 continue;
             }
             let why = format!(
                 "-D{name} depends on a command, a condition or an unknown variable; set {key} in zoo.cfg"
             );
-            if SECURITY_KEY_PREFIXES.iter().any(|p| key.starts_with(p)) {
+            if is_security_key(key) {
                 let path = config.with_file_name(file);
                 return Err(ConfigError::Contradiction { path, reason: why });
             }
@@ -359,8 +361,10 @@ impl JvmFlags {
     }
 }
 
-fn is_name_char(c: char) -> bool {
-    c.is_ascii_alphanumeric() || "._-".contains(c)
+fn is_security_key(key: &str) -> bool {
+    SECURITY_KEY_PREFIXES
+        .iter()
+        .any(|prefix| key.starts_with(prefix))
 }
 
 #[cfg(test)]

@@ -140,7 +140,7 @@ fn expand(mut text: &str, r: &Reader) -> Option<String> {
 /// Returns the path of the JAAS file, which Java also takes as a `file:` URL and behind a second `=`.
 ///
 /// # Errors
-/// Fails if the path has an unknown property.
+/// Fails if the path has an unknown property, or is relative and names no file.
 pub fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
     let Some(value) = r.text(JAAS_KEY) else {
         return Ok(None);
@@ -151,7 +151,8 @@ pub fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
         .strip_prefix("file://localhost")
         .or_else(|| value.strip_prefix("file://"))
         .or_else(|| value.strip_prefix("file:"));
-    Ok(Some(r.resolve(in_url.unwrap_or(&value))))
+    let found = r.find_file(in_url.unwrap_or(&value));
+    found.map(Some).map_err(|why| r.invalid(JAAS_KEY, why))
 }
 
 /// Parses the JAAS file `text` and returns the named section, or `None` if there is no such section.

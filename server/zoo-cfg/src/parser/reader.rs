@@ -124,9 +124,33 @@ impl Reader {
         &self.path
     }
 
-    /// Resolves a relative path against the directory of the configuration file.
-    pub fn resolve(&self, file: &str) -> PathBuf {
-        self.path.parent().unwrap_or(Path::new("")).join(file)
+    /// Finds the file that a setting names. A relative path starts at the working directory, as in Java. If no file is
+    /// there, it starts at the directory of the configuration file, as in earlier releases.
+    ///
+    /// # Errors
+    /// Fails if the path is relative and neither file exists. The text names both.
+    pub fn find_file(&self, name: &str) -> Result<PathBuf, String> {
+        let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
+        let beside = self.path.parent().unwrap_or(Path::new("")).join(name);
+        if Path::new(name).is_absolute() || matches!(self.files, Files::Remote { .. }) {
+            return Ok(beside);
+        }
+        let (first, second) = (absolute(name.into()), absolute(beside));
+        let (shown, other) = (first.display(), second.display());
+        match (first.canonicalize(), second.canonicalize()) {
+            (Ok(found), Ok(hidden)) if found != hidden => {
+                self.warn(format!("{name}: using {shown} in the working directory, and not {other}; write the absolute path"));
+                Ok(first)
+            }
+            (Ok(_), _) => Ok(first),
+            (Err(_), Ok(_)) => Ok(second),
+            (Err(error), Err(_)) if first == second => {
+                Err(format!("{shown}: {error}; write the absolute path"))
+            }
+            (Err(error), Err(_)) => Err(format!(
+                "found neither {shown} nor {other}: {error}; write the absolute path"
+            )),
+        }
     }
 
     fn value(&self, key: &str) -> Option<&Value> {
@@ -294,6 +318,26 @@ impl Reader {
         self.keys
             .iter()
             .filter(is_missing)
+            .map(|(_, value)| value.describe())
+            .collect()
+    }
+
+    /// Describes the lines of the file that Quorate applies, and that Apache, whose view is `other`, ignores.
+    pub fn lines_ignored_by(&self, other: &Self) -> Vec<String> {
+        let is_ignored = |(name, value): &(&String, &Value)| {
+            let property = other
+                .keys
+                .get(*name)
+                .filter(|found| matches!(found.origin, Origin::Flag(_)));
+            matches!(value.origin, Origin::Line(_))
+                && (scope(name) == Scope::Bare || value.key != **name)
+                && !name.starts_with("quorate.")
+                && keys::find(name).is_some_and(|key| key.support == Support::Supported)
+                && property.is_none_or(|property| property.value != value.value)
+        };
+        self.keys
+            .iter()
+            .filter(is_ignored)
             .map(|(_, value)| value.describe())
             .collect()
     }

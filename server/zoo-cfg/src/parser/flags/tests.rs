@@ -187,3 +187,53 @@ fn variable_of_apaches_script_turns_off_the_creation_of_the_data_directory() {
     let (definitions, _) = evaluate_java_env("ZOO_DATADIR_AUTOCREATE_DISABLE=1", "").unwrap();
     assert_eq!(definitions, ["zookeeper.datadir.autocreate=false"]);
 }
+
+#[test]
+fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let login = "-Dzookeeper.sessionRequireClientSASLAuth=true";
+    std::fs::create_dir(dir.path().join("conf.d")).unwrap();
+    std::fs::write(dir.path().join("conf.d/a.sh"), format!("JVMFLAGS={login}")).unwrap();
+    std::fs::write(dir.path().join("options"), login).unwrap();
+    let check = |script: &str| {
+        let script = script
+            .replace("LOGIN", login)
+            .replace("HERE", dir.path().to_str().unwrap());
+        std::fs::write(dir.path().join("java.env"), script).unwrap();
+        let config = dir.path().join("zoo.cfg");
+        JvmFlags::load(&config)
+            .unwrap()
+            .check_ignored(&config, |_| false)
+    };
+    for script in [
+        r#"JVMFLAGS="${JVMFLAGS:--Da.b=$X LOGIN}""#,
+        r#"JVMFLAGS="${JVMFLAGS-LOGIN}""#,
+        r#"JVMFLAGS="${X:+LOGIN $JVMFLAGS}""#,
+        r#": "${JVMFLAGS:=LOGIN}""#,
+        r#"A=LOGIN; JVMFLAGS="${X:+$A}""#,
+        r#"A=(LOGIN); JVMFLAGS="${A[@]}""#,
+        r#"A=LOGIN; if x; then A=; fi; JVMFLAGS=$A"#,
+        "JVMFLAGS=$(echo LOGIN)",
+        "JVMFLAGS=`echo LOGIN`",
+        "JVMFLAGS=$(cat HERE/options)",
+        r#"JVMFLAGS="$(< "$ZOOCFGDIR/options")""#,
+        r#"JVMFLAGS="$(cat "$(dirname "$0")/options" | xargs)""#,
+        "JVMFLAGS=-D$X.sessionRequireClientSASLAuth=true",
+        r#"for f in HERE/conf.d/*.sh; do . "$f"; done"#,
+        r#"for f in "$(dirname "$0")"/conf.d/*; do [ -r "$f" ] && source "$f"; done"#,
+        r#"for f in a b; do . "HERE/conf.d/$f.sh"; done"#,
+    ] {
+        let error = check(script).expect_err(script).to_string();
+        assert!(
+            error.contains("set sessionRequireClientSASLAuth in zoo.cfg"),
+            "{script}: {error}"
+        );
+    }
+    for script in [
+        "# JVMFLAGS=LOGIN",
+        r#"CLIENT_JVMFLAGS="${X:+LOGIN}""#,
+        "JVMFLAGS=-Xmx$(nproc)g",
+    ] {
+        check(script).expect(script);
+    }
+}

@@ -1,0 +1,222 @@
+//! Tests the export of generated trees, with names, values and ACLs that only other servers would have.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use tokio::time::{Instant, sleep};
+use zk_wire::data::perms::ALL;
+use zk_wire::{Acl, Id, Stat};
+
+use super::walk::Tree;
+use super::*;
+use crate::commands::export_file::Nodes;
+use crate::commands::subtree::BATCH_BYTES;
+use crate::output::Events;
+
+const ROUND_TRIP: Duration = Duration::from_millis(50);
+
+/// A tree behind a slow link.
+#[derive(Default)]
+struct FakeTree {
+    /// The value, the ACL and the names of the children, by path.
+    nodes: BTreeMap<String, (Option<Bytes>, Vec<Acl>, Vec<String>)>,
+    bytes_read: Cell<usize>,
+}
+
+impl FakeTree {
+    fn add(&mut self, parent: &str, name: &str, data: Option<Bytes>, acl: Vec<Acl>) -> String {
+        let path = below(parent, &format!("/{name}"));
+        if let Some((_, _, names)) = self.nodes.get_mut(parent) {
+            names.push(name.to_owned());
+        }
+        self.nodes
+            .entry(path.clone())
+            .or_insert((data, acl, Vec::new()));
+        path
+    }
+
+    fn add_open(&mut self, parent: &str, name: &str, data: Option<Bytes>) -> String {
+        self.add(parent, name, data, vec![Acl::world(ALL)])
+    }
+
+    async fn export(&self) -> (Vec<u8>, Counts) {
+        let mut out = Output::new(true, Events::new(Box::new(drop), true, false));
+        let mut file = Vec::new();
+        let counts = write_file(Walk::new(self, "/"), true, &mut out, &mut file)
+            .await
+            .unwrap();
+        (file, counts)
+    }
+}
+
+impl Tree for FakeTree {
+    async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
+        Ok((self.nodes[path].1.clone(), self.children(path).await?.1))
+    }
+
+    async fn data(&self, path: &str) -> Result<Option<Bytes>, ClientError> {
+        sleep(ROUND_TRIP).await;
+        let data = self.nodes[path].0.clone();
+        self.bytes_read
+            .update(|bytes| bytes + data.as_ref().map_or(0, Bytes::len));
+        Ok(data)
+    }
+
+    async fn children(&self, path: &str) -> Result<(Vec<String>, Stat), ClientError> {
+        sleep(ROUND_TRIP).await;
+        let (data, _, names) = &self.nodes[path];
+        let stat = Stat {
+            num_children: i32::try_from(names.len()).unwrap(),
+            data_length: i32::try_from(data.as_ref().map_or(0, Bytes::len)).unwrap(),
+            ..Stat::default()
+        };
+        Ok((names.clone(), stat))
+    }
+}
+
+fn pick<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+    choices[rng.next_u32() as usize % choices.len()].clone()
+}
+
+fn text(rng: &mut ChaCha8Rng) -> String {
+    let parts = [
+        "a",
+        "a",
+        "a",
+        "b",
+        "-",
+        "-",
+        ".",
+        " ",
+        ":",
+        ",",
+        "\"",
+        "\\",
+        "ä",
+        "/",
+        "\n",
+        "\r",
+        "\0",
+        "\u{1a}",
+        "\u{85}",
+        "\u{feff}",
+        "\u{2028}",
+        "\u{e000}",
+        "\u{fffd}",
+        "\u{1f980}",
+        "0000000001",
+    ];
+    (0..rng.next_u32() % 4).map(|_| pick(rng, &parts)).collect()
+}
+
+fn generated_tree(seed: u64) -> FakeTree {
+    let (mut rng, mut tree) = (ChaCha8Rng::seed_from_u64(seed), FakeTree::default());
+    let mut paths = vec![tree.add_open("/", "", None)];
+    for _ in 0..40 {
+        let data = match rng.next_u32() % 3 {
+            0 => None,
+            1 => Some(text(&mut rng).into()),
+            _ => Some(rng.next_u32().to_be_bytes().to_vec().into()),
+        };
+        let (other_scheme, other_id) = (text(&mut rng), text(&mut rng));
+        let scheme = pick(
+            &mut rng,
+            &[
+                Some("world"),
+                Some("digest"),
+                Some("auth"),
+                Some(&other_scheme),
+                None,
+            ],
+        );
+        let id = pick(&mut rng, &[Some("anyone"), Some(&other_id), None]);
+        let odd = Acl {
+            perms: pick(&mut rng, &[0, 1, ALL, 63, -1]),
+            id: Id {
+                scheme: scheme.map(str::to_owned),
+                id: id.map(str::to_owned),
+            },
+        };
+        let acl = pick(
+            &mut rng,
+            &[
+                vec![Acl::world(ALL)],
+                vec![Acl::world(1), odd.clone()],
+                vec![odd],
+            ],
+        );
+        let (parent, name) = (pick(&mut rng, &paths), text(&mut rng));
+        paths.push(tree.add(&parent, &name, data, acl));
+    }
+    tree
+}
+
+#[tokio::test(start_paused = true)]
+async fn import_reads_every_export_and_gets_the_same_values() {
+    let (mut exported, mut skipped) = (0, 0);
+    for seed in 0..300 {
+        let tree = generated_tree(seed);
+        let (file, counts) = tree.export().await;
+        let mut nodes = Nodes::new(file.as_slice()).unwrap();
+        let mut read = 0;
+        while let Some(node) = nodes
+            .next()
+            .unwrap_or_else(|why| panic!("seed {seed}: {why}"))
+        {
+            let (data, acl, _) = &tree.nodes[&node.path];
+            let meaning = |acl: &[Acl]| -> Vec<_> {
+                let parts =
+                    |id: &Id| [&id.scheme, &id.id].map(|part| part.clone().unwrap_or_default());
+                acl.iter()
+                    .map(|entry| (entry.perms & ALL, parts(&entry.id)))
+                    .collect()
+            };
+            assert_eq!(
+                (&node.data, meaning(&node.acl)),
+                (data, meaning(acl)),
+                "seed {seed}"
+            );
+            read += 1;
+        }
+        assert_eq!(read, counts.exported, "seed {seed}");
+        (exported, skipped) = (exported + read, skipped + counts.skipped);
+    }
+    assert!(
+        exported > 1000 && skipped > 100,
+        "{exported} exported, {skipped} skipped"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn tree_with_one_child_for_each_parent_takes_few_round_trips() {
+    let mut tree = FakeTree::default();
+    tree.add_open("/", "", None);
+    for topic in 0..2500 {
+        let names = [&topic.to_string(), "partitions", "0", "state"];
+        names.iter().fold("/".to_owned(), |parent, name| {
+            tree.add_open(&parent, name, None)
+        });
+    }
+    let start = Instant::now();
+    assert_eq!(tree.export().await.1.exported, 10_001);
+    assert!(start.elapsed() < 40 * ROUND_TRIP, "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn walk_reads_a_bounded_size_of_values_ahead() {
+    let mut tree = FakeTree::default();
+    tree.add_open("/", "", None);
+    let value = Bytes::from(vec![b'x'; 1 << 20]);
+    for name in 0..200 {
+        tree.add_open("/", &name.to_string(), Some(value.clone()));
+    }
+    let mut walk = Walk::new(&tree, "/");
+    for _ in ["root", "first child"] {
+        walk.next().await.unwrap().unwrap();
+    }
+    assert_eq!(tree.bytes_read.get(), BATCH_BYTES);
+}
