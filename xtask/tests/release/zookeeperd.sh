@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # zookeeperd.sh PACKAGE: boots a container with systemd and Debian's zookeeperd, replaces that service with the commands of
-# the manual, and brings it back. The service requires a login. The container has no network but its own loopback.
+# the manual, brings it back, replaces it again, and purges its packages and Java. The service requires a login. The container has no network but its own loopback.
 set -Eeuo pipefail
 manual=$(dirname "$0")/../../../docs/migrate/in-place.md
 scratch=$(mktemp -d)
@@ -11,6 +11,7 @@ trap 'echo "line $LINENO failed" >&2; inside journalctl --no-pager -n 20 -u "*zo
 mmdebstrap --quiet --variant=minbase --include=systemd-sysv,systemd-container,dbus,sudo,procps,zookeeperd bookworm "$root"
 cp "$1" "$root/root/"
 echo "127.0.0.1 localhost $(hostname)" >"$root/etc/hosts"
+echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/yes"
 
 inside() { nsenter --target "$(pgrep --parent "$container" systemd)" --all --wdns=/root env -i PATH=/usr/sbin:/usr/bin "$@"; }
 
@@ -97,3 +98,43 @@ serves java
 with_login get /new
 boot
 serves java
+
+# refused TEXT COMMAND..
+refused() {
+    local output
+    ! output=$(inside "${@:2}" 2>&1) && [[ $output = *"$1"* ]]
+}
+
+follow_manual 1
+serves quorate
+refused "quorate debian finish" apt-get autoremove --purge --yes zookeeperd
+refused "quorate debian finish" dpkg --purge zookeeperd zookeeper
+serves quorate
+
+# A file that only the old user can read makes the last step fail, and undo itself.
+inside install -o zookeeper -m 600 /etc/zookeeper/conf/jaas.conf /etc/private.conf
+echo SERVER_JVMFLAGS=-Djava.security.auth.login.config=/etc/private.conf >"$conf/java.env"
+refused /etc/private.conf quorate debian finish
+serves quorate
+rm "$conf/java.env"
+
+follow_manual 3
+test ! -e "$root/usr/bin/java"
+test ! -e "$root/var/lib/zookeeper"
+refused "no such user" id zookeeper
+own_login=(env CLIENT_JVMFLAGS=-Djava.security.auth.login.config=/etc/quorate/conf/jaas.conf quorate cli)
+eventually inside "${own_login[@]}" set /kept last
+boot
+eventually inside "${own_login[@]}" get /new
+[[ $(inside "${own_login[@]}" get /kept) = last ]]
+refused "failed to authenticate" quorate cli get /kept
+
+# A missing configuration is a failure, and not a skipped start.
+inside mv /etc/quorate/conf /etc/quorate/gone
+inside systemctl restart quorate-zookeeper
+has_failed() { [[ $(inside systemctl show --value --property ExecMainStatus quorate-zookeeper) = 2 ]]; }
+eventually has_failed
+
+inside apt-get purge --yes quorate
+test ! -e "$root/etc/apt/apt.conf.d/80quorate"
+test -d "$root/var/lib/quorate/version-2"

@@ -9,6 +9,9 @@ use quorate_testkit::shell;
 
 use super::write_some;
 
+mod copy_speed;
+mod verdicts;
+
 #[test]
 fn check_blocks_on_a_property_that_only_one_of_the_servers_has() -> Result<()> {
     let property = "zookeeper.DigestAuthenticationProvider.superDigest=super:hush";
@@ -72,6 +75,8 @@ fn export_from_apache_imported_into_either_server_gives_an_equal_export() -> Res
     let mut source = Ensemble::start(Kind::Apache, 1, &Settings::default())?;
     write_some(source.server(1)?.client_address(), "/app")?;
     cli(&source, &["setAcl", "/app", "world:anyone:r,ip:10.0.0.1:w"])?;
+    cli(&source, &["create", "-p", "-s", "/queue/item-"])?;
+    cli(&source, &["create", "-s", "-e", "/queue/item-"])?;
     cli(&source, &["export", "/", "tree.jsonl"])?;
     let exported = cli(&source, &["export", "/"])?;
     ensure!(exported.lines().count() > 150, "{exported}");
@@ -83,6 +88,8 @@ fn export_from_apache_imported_into_either_server_gives_an_equal_export() -> Res
             "{} has another tree",
             kind.name()
         );
+        let next = cli(&target, &["create", "-s", "/queue/item-"])?;
+        ensure!(next == "Created /queue/item-0000000002\n", "{next}");
     }
     Ok(())
 }

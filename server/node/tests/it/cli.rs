@@ -6,11 +6,12 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use quorate_testkit::pki::Authority;
+use rustix::process::{Pid, Signal, kill_process};
 use zk_client::{Client, ConnectString, CreateMode, Options, State, WatchSelector};
 use zk_wire::client::ErrorCode;
 use zk_wire::{Acl, Id};
 
-use crate::process::{Server, TIMEOUT, free_ports, quorate, wait_for, write_config};
+use crate::process::{Server, TIMEOUT, free_ports, metric, quorate, wait_for, write_config};
 
 fn options(server: &str) -> Options {
     Options {
@@ -85,6 +86,12 @@ fn session_and_watches_survive_server_restart() {
 
 /// Runs `quorate` with a pseudoterminal as its output, and returns what the terminal receives.
 fn on_a_terminal(arguments: &[&str]) -> String {
+    let (passes, shown) = try_on_a_terminal(arguments);
+    assert!(passes, "{arguments:?}: {shown}");
+    shown
+}
+
+fn try_on_a_terminal(arguments: &[&str]) -> (bool, String) {
     let terminal = nix::pty::openpty(None, None).unwrap();
     let mut command = quorate();
     command.args(arguments).stdin(Stdio::null());
@@ -98,8 +105,7 @@ fn on_a_terminal(arguments: &[&str]) -> String {
     let mut master = BufReader::new(std::fs::File::from(terminal.master));
     master.read_until(0, &mut shown).unwrap();
     let shown = String::from_utf8_lossy(&shown).into_owned();
-    assert!(status.unwrap().success(), "{arguments:?}: {shown}");
-    shown
+    (status.unwrap().success(), shown)
 }
 
 #[test]
@@ -341,4 +347,48 @@ fn tls_settings_of_zkcli_apply_from_the_variable_and_from_the_file() {
     assert!(with_properties(&[], false).contains("the server's certificate"));
     let unverified = ["ssl.hostnameVerification=false".to_owned()];
     assert!(with_properties(&unverified, false).contains("x509: "));
+}
+
+#[test]
+fn common_mistakes_get_a_hint_on_a_terminal_and_zkclis_output_in_a_pipe() {
+    let (server, _dir) = alone();
+    cli(&server, &["create", "-p", "/a/b/c", "x"], "");
+    assert_eq!(cli(&server, &["ls", "-R", "/a"], "").1, "/a\n/a/b\n/a/b/c\n");
+    for (line, hint) in [
+        (r#"create /app {"a": 1}"#, "Quote data"),
+        ("set /a hello world", "Quote data"),
+        ("create /x/y", "create -p"),
+        ("delete /a", "deleteall"),
+        ("addWatch /a", "`watch PATH`"),
+        ("craete /a", "Did you mean `create`?"),
+    ] {
+        let words: Vec<&str> = line.split(' ').collect();
+        let (_, shown) = try_on_a_terminal(&[&["cli", "-server", &server.client], &words[..]].concat());
+        let (_, out, errors) = cli(&server, &words, "");
+        assert!(shown.contains(hint) && !(out + &errors).contains(hint), "{line}: {shown}");
+    }
+}
+
+#[test]
+fn help_of_a_command_needs_no_server() {
+    let shown = on_a_terminal(&["cli", "-server", "127.0.0.1:1", "help", "create"]);
+    assert!(shown.contains("Example: create -p"), "{shown}");
+}
+
+#[test]
+fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
+    let (server, _dir) = alone();
+    for (options, root, expected) in [(&[][..], "/text", "NodeCreated /text/"), (&["--json"], "/json", r#""path":"/json/"#)] {
+        let mut command = quorate();
+        command.args(["cli", "-server", &server.client]).args(options).args(["watch", root]);
+        let mut watch = command.stdout(Stdio::piped()).spawn().unwrap();
+        wait_for("the watch", || (metric(&server, "zk_watch_count") > 0).then_some(()));
+        cli(&server, &["create", "-p", &format!("{root}/a")], "");
+        let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let line = lines.nth(1).unwrap();
+        assert!(line.contains(expected), "{line}");
+        kill_process(Pid::from_child(&watch), Signal::INT).unwrap();
+        assert!(watch.wait().unwrap().success());
+        wait_for("the end of the watch", || (metric(&server, "zk_watch_count") == 0).then_some(()));
+    }
 }

@@ -172,3 +172,21 @@ fn help_lists_dev_first() {
     let help = String::from_utf8(help).unwrap();
     assert!(help.contains("Commands:\n  dev "), "{help}");
 }
+
+#[test]
+fn transfer_moves_the_leadership_and_names_the_leader_at_a_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = start(dir.path(), "");
+    let old = leader_of(&servers);
+    let new = (old + 1) % servers.len();
+    wait_for_table(&servers[old].admin, "3/3 voters serve clients");
+    let transfer = |at: usize| {
+        let words = ["transfer", "--to", &(new + 1).to_string(), "--admin", &servers[at].admin];
+        let output = quorate().args(words).output().unwrap();
+        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    let (passes, said) = transfer(new);
+    assert!(!passes && said.starts_with(&format!("server {} leads; run", old + 1)), "{said}");
+    assert_eq!(transfer(old), (true, format!("Server {} leads now\n", new + 1)));
+    assert_eq!(leader_of(&servers), new);
+}
