@@ -5,7 +5,6 @@ pub mod disk;
 pub mod floor;
 pub mod network;
 pub mod probe;
-pub mod relay;
 pub mod tls;
 pub mod volume;
 
@@ -88,11 +87,6 @@ fn parse_millis(text: &str) -> Result<Duration> {
     let time = Duration::try_from_secs_f64(text.parse::<f64>()? / 1e3)?;
     ensure!(time <= WAIT_MAX, "the maximum is {}", millis(WAIT_MAX));
     Ok(time)
-}
-
-/// Makes the calling thread's timers expire on time. By default Linux may delay them by 50 µs.
-fn use_precise_timers() -> rustix::io::Result<()> {
-    rustix::thread::set_current_timer_slack(Some(std::num::NonZeroU64::MIN))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | local servers, and clients for them | [`peers`], [`client_program`], [`load`], [`plain_http`] |
 //! | Kafka and Solr | [`applications`] |
-//! | fault injection | [`disk`], [`network`], [`delay`], [`random`] |
+//! | fault injection | [`disk`], [`network`], [`delay`], [`relay`], [`random`] |
 //! | certificates | [`pki`], [`tls_files`] |
 //! | a Kubernetes cluster on one Linux machine | [`cluster`], [`image`] |
 //! | external programs | [`shell`], [`tools`], [`cache`], [`linux`], [`progress`] |
@@ -29,6 +29,7 @@ pub mod pki;
 pub mod plain_http;
 pub mod progress;
 pub mod random;
+pub mod relay;
 pub mod released;
 pub mod shell;
 pub mod tls_files;

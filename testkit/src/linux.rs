@@ -7,7 +7,9 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-pub use calls::{delay_packets, detach, enter_network_namespace, limit_open_files, unmount};
+pub use calls::{
+    delay_packets, detach, enter_network_namespace, limit_open_files, unmount, use_precise_timers,
+};
 
 #[cfg(target_os = "linux")]
 #[expect(
@@ -76,6 +78,12 @@ mod calls {
         Ok(move_into_link_name_space(namespace.as_fd(), kind)?)
     }
 
+    /// Makes the calling thread's timers expire on time. By default Linux may delay them by 50 µs.
+    pub fn use_precise_timers() -> io::Result<()> {
+        let slack = Some(std::num::NonZeroU64::MIN);
+        Ok(rustix::thread::set_current_timer_slack(slack)?)
+    }
+
     /// Sets the soft and the hard limit of open files of another process.
     pub fn limit_open_files(pid: i32, max: u64) -> io::Result<()> {
         let (current, maximum) = (Some(max), Some(max));
@@ -110,6 +118,10 @@ mod calls {
     }
 
     pub fn enter_network_namespace(_: &File) -> io::Result<()> {
+        unsupported()
+    }
+
+    pub fn use_precise_timers() -> io::Result<()> {
         unsupported()
     }
 

@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_testkit::disk::{Behavior, Mount};
+use quorate_testkit::linux::use_precise_timers;
 use tempfile::TempDir;
-
-use super::use_precise_timers;
 
 /// A mounted disk. Dropping it unmounts it and deletes its files.
 #[derive(Debug)]

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use quorate_testkit::peers::Server;
+use quorate_testkit::relay::Relay;
 
 use super::millis;
-use super::relay::Relay;
 
 /// Number of pings whose minimum is the measured round-trip time. Noise must not raise the floor.
 const PINGS: usize = 21;

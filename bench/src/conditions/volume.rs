@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::disk::{Behavior, Mount};
+use quorate_testkit::linux::use_precise_timers;
 use quorate_testkit::{linux, shell};
 use tempfile::TempDir;
 
-use super::use_precise_timers;
 use crate::usage::{Device, DeviceWrites};
 
 /// Size of the sparse image, in bytes.

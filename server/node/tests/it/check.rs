@@ -90,18 +90,38 @@ fn check_blocks_on_a_log_without_a_snapshot_until_its_advice_is_followed() {
 #[test]
 fn relative_file_is_found_in_the_working_directory_or_else_beside_the_configuration() {
     let (dir, [client, admin]) = (tempfile::tempdir().unwrap(), free_ports());
-    let config = write_config(&dir.path().join("conf"), client, admin, "java.security.auth.login.config=jaas.conf\n");
+    let config = write_config(
+        &dir.path().join("conf"),
+        client,
+        admin,
+        "java.security.auth.login.config=jaas.conf\n",
+    );
     let check = || {
-        let output = quorate().args(["serve", "--check"]).arg(&config).current_dir(&dir).output().unwrap();
-        (output.status.success(), String::from_utf8(output.stdout).unwrap())
+        let output = quorate()
+            .args(["serve", "--check"])
+            .arg(&config)
+            .current_dir(&dir)
+            .output()
+            .unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
     };
     let (passes, said) = check();
-    assert!(!passes && said.contains("found neither") && said.contains("/conf/jaas.conf"), "{said}");
-    let valid = "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a=\"b\"; };";
+    assert!(
+        !passes && said.contains("found neither") && said.contains("/conf/jaas.conf"),
+        "{said}"
+    );
+    let valid =
+        "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a=\"b\"; };";
     fs::write(config.with_file_name("jaas.conf"), valid).unwrap();
     assert!(check().0);
     fs::write(dir.path().join("jaas.conf"), valid).unwrap();
     fs::write(config.with_file_name("jaas.conf"), "Server {").unwrap();
     let (passes, said) = check();
-    assert!(passes && said.contains("in the working directory, and not"), "{said}");
+    assert!(
+        passes && said.contains("in the working directory, and not"),
+        "{said}"
+    );
 }

@@ -353,7 +353,10 @@ fn tls_settings_of_zkcli_apply_from_the_variable_and_from_the_file() {
 fn common_mistakes_get_a_hint_on_a_terminal_and_zkclis_output_in_a_pipe() {
     let (server, _dir) = alone();
     cli(&server, &["create", "-p", "/a/b/c", "x"], "");
-    assert_eq!(cli(&server, &["ls", "-R", "/a"], "").1, "/a\n/a/b\n/a/b/c\n");
+    assert_eq!(
+        cli(&server, &["ls", "-R", "/a"], "").1,
+        "/a\n/a/b\n/a/b/c\n"
+    );
     for (line, hint) in [
         (r#"create /app {"a": 1}"#, "Quote data"),
         ("set /a hello world", "Quote data"),
@@ -363,9 +366,13 @@ fn common_mistakes_get_a_hint_on_a_terminal_and_zkclis_output_in_a_pipe() {
         ("craete /a", "Did you mean `create`?"),
     ] {
         let words: Vec<&str> = line.split(' ').collect();
-        let (_, shown) = try_on_a_terminal(&[&["cli", "-server", &server.client], &words[..]].concat());
+        let (_, shown) =
+            try_on_a_terminal(&[&["cli", "-server", &server.client], &words[..]].concat());
         let (_, out, errors) = cli(&server, &words, "");
-        assert!(shown.contains(hint) && !(out + &errors).contains(hint), "{line}: {shown}");
+        assert!(
+            shown.contains(hint) && !(out + &errors).contains(hint),
+            "{line}: {shown}"
+        );
     }
 }
 
@@ -378,17 +385,29 @@ fn help_of_a_command_needs_no_server() {
 #[test]
 fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
     let (server, _dir) = alone();
-    for (options, root, expected) in [(&[][..], "/text", "NodeCreated /text/"), (&["--json"], "/json", r#""path":"/json/"#)] {
+    for (options, root, expected) in [
+        (&[][..], "/text", "NodeCreated /text/"),
+        (&["--json"], "/json", r#""path":"/json/"#),
+    ] {
         let mut command = quorate();
-        command.args(["cli", "-server", &server.client]).args(options).args(["watch", root]);
+        command
+            .args(["cli", "-server", &server.client])
+            .args(options)
+            .args(["watch", root]);
         let mut watch = command.stdout(Stdio::piped()).spawn().unwrap();
-        wait_for("the watch", || (metric(&server, "zk_watch_count") > 0).then_some(()));
+        wait_for("the watch", || {
+            (metric(&server, "zk_watch_count") > 0).then_some(())
+        });
         cli(&server, &["create", "-p", &format!("{root}/a")], "");
-        let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let mut lines = BufReader::new(watch.stdout.take().unwrap())
+            .lines()
+            .map(Result::unwrap);
         let line = lines.nth(1).unwrap();
         assert!(line.contains(expected), "{line}");
         kill_process(Pid::from_child(&watch), Signal::INT).unwrap();
         assert!(watch.wait().unwrap().success());
-        wait_for("the end of the watch", || (metric(&server, "zk_watch_count") == 0).then_some(()));
+        wait_for("the end of the watch", || {
+            (metric(&server, "zk_watch_count") == 0).then_some(())
+        });
     }
 }

@@ -19,8 +19,13 @@ const NODES: &str = r#"{"path":"/"}
 
 fn import(server: &Server, options: &[&str], file: &str) -> (bool, String) {
     let (code, out, errors) = cli(server, &[&["import"], options, &["/r", "-"]].concat(), file);
-    let errors = errors.lines().filter(|line| !line.starts_with("A copy has no"));
-    (code == Some(0), errors.fold(out, |all, line| all + line + "\n"))
+    let errors = errors
+        .lines()
+        .filter(|line| !line.starts_with("A copy has no"));
+    (
+        code == Some(0),
+        errors.fold(out, |all, line| all + line + "\n"),
+    )
 }
 
 fn export(server: &Server) -> String {
@@ -166,23 +171,48 @@ fn script_cannot_use_the_standard_streams_for_a_file() {
 }
 
 #[test]
-fn queue_continues_after_an_import_also_below_a_read_only_parent_and_from_a_file_without_counters() {
+fn queue_continues_after_an_import_also_below_a_read_only_parent_and_from_a_file_without_counters()
+{
     let (server, _dir) = alone();
     let fill = "create -s /q/full/item- x\n".repeat(5) + &"create -s -e /q/empty/lock-\n".repeat(3);
     let drain = "delete /q/full/item-0000000000\ndelete /q/full/item-0000000004\nsetAcl /q/empty world:anyone:cr\n";
-    cli(&server, &[], &format!("create -p /q/full\ncreate /q/empty\n{fill}{drain}"));
+    cli(
+        &server,
+        &[],
+        &format!("create -p /q/full\ncreate /q/empty\n{fill}{drain}"),
+    );
     let (_, file, said) = cli(&server, &["export", "/q"], "");
-    assert!(said.contains("Containers and TTL znodes become persistent"), "{said}");
-    assert_eq!(import(&server, &[], &file).1, "6 created, 0 overwritten, 0 unchanged\n");
+    assert!(
+        said.contains("Containers and TTL znodes become persistent"),
+        "{said}"
+    );
+    assert_eq!(
+        import(&server, &[], &file).1,
+        "6 created, 0 overwritten, 0 unchanged\n"
+    );
     assert_eq!(export(&server), file);
     let next = |prefix: &str| cli(&server, &["create", "-s", prefix], "").1;
     assert_eq!(next("/r/full/item-"), "Created /r/full/item-0000000005\n");
     assert_eq!(next("/r/empty/lock-"), "Created /r/empty/lock-0000000003\n");
 
-    cli(&server, &["import", "/old", "-"], &file.replace(",\"counter\":5", ""));
-    assert_eq!(next("/old/full/item-"), "Created /old/full/item-0000000004\n");
-    let (_, _, said) = cli(&server, &["import", "/far", "-"], &file.replace(":5", ":5000000"));
-    assert!(said.contains("The counter of /far/full stays below 5000000"), "{said}");
+    cli(
+        &server,
+        &["import", "/old", "-"],
+        &file.replace(",\"counter\":5", ""),
+    );
+    assert_eq!(
+        next("/old/full/item-"),
+        "Created /old/full/item-0000000004\n"
+    );
+    let (_, _, said) = cli(
+        &server,
+        &["import", "/far", "-"],
+        &file.replace(":5", ":5000000"),
+    );
+    assert!(
+        said.contains("The counter of /far/full stays below 5000000"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -191,15 +221,39 @@ fn import_writes_nothing_if_a_later_znode_lacks_a_permission_or_a_valid_acl() {
     cli(&server, &[], "create /r\ncreate /r/z old world:anyone:r\n");
     let before = export(&server);
     for (lines, options, cause) in [
-        (r#"{"path":"/b","acl":["digest:ann:hash:cdrwa"]} {"path":"/b/c"}"#, &[][..], "permission : /r/b"),
-        (r#"{"path":"/b","acl":["none:a:r"]}"#, &[], "Acl is not valid : /r/b"),
-        (r#"{"path":"/z","data":"old","acl":["world:anyone:r"]} {"path":"/z/c"}"#, &[], "permission : /r/z/c"),
-        (r#"{"path":"/z","data":"new","acl":["world:anyone:r"]}"#, &["-f"], "permission : /r/z"),
-        (r#"{"path":"/z","data":"old"}"#, &["-f"], "permission : /r/z"),
+        (
+            r#"{"path":"/b","acl":["digest:ann:hash:cdrwa"]} {"path":"/b/c"}"#,
+            &[][..],
+            "permission : /r/b",
+        ),
+        (
+            r#"{"path":"/b","acl":["none:a:r"]}"#,
+            &[],
+            "Acl is not valid : /r/b",
+        ),
+        (
+            r#"{"path":"/z","data":"old","acl":["world:anyone:r"]} {"path":"/z/c"}"#,
+            &[],
+            "permission : /r/z/c",
+        ),
+        (
+            r#"{"path":"/z","data":"new","acl":["world:anyone:r"]}"#,
+            &["-f"],
+            "permission : /r/z",
+        ),
+        (
+            r#"{"path":"/z","data":"old"}"#,
+            &["-f"],
+            "permission : /r/z",
+        ),
     ] {
-        let lines = format!(r#"{{"path":"/"}} {{"path":"/a"}} {lines} {{"end":true}}"#).replace(' ', "\n");
+        let lines =
+            format!(r#"{{"path":"/"}} {{"path":"/a"}} {lines} {{"end":true}}"#).replace(' ', "\n");
         let (passes, said) = import(&server, options, &format!("{HEADER}{lines}"));
-        assert!(!passes && said.contains(cause) && said.contains("Nothing was written"), "{lines}: {said}");
+        assert!(
+            !passes && said.contains(cause) && said.contains("Nothing was written"),
+            "{lines}: {said}"
+        );
         assert_eq!(export(&server), before);
     }
 }
@@ -207,25 +261,52 @@ fn import_writes_nothing_if_a_later_znode_lacks_a_permission_or_a_valid_acl() {
 #[test]
 fn export_skips_unreadable_znodes_only_on_request_and_reports_quotas() {
     let (server, _dir) = alone();
-    cli(&server, &[], "create -p /r/open\ncreate /r/closed x digest:ann:hash:r\nsetquota -n 5 /r/open\n");
+    cli(
+        &server,
+        &[],
+        "create -p /r/open\ncreate /r/closed x digest:ann:hash:r\nsetquota -n 5 /r/open\n",
+    );
     let (code, _, said) = cli(&server, &["export", "/r"], "");
     assert!(code == Some(1) && said.contains("add -s"), "{said}");
     let (code, file, said) = cli(&server, &["export", "-s", "/r"], "");
-    assert!(code == Some(0) && said.contains("Skipped: Insufficient permission : /r/closed") && said.contains("has quotas"), "{said}");
-    assert!(file.contains("/open") && !file.contains("/closed"), "{file}");
+    assert!(
+        code == Some(0)
+            && said.contains("Skipped: Insufficient permission : /r/closed")
+            && said.contains("has quotas"),
+        "{said}"
+    );
+    assert!(
+        file.contains("/open") && !file.contains("/closed"),
+        "{file}"
+    );
 }
 
 #[test]
 fn file_or_script_in_a_code_page_is_refused_at_its_line() {
     let (server, dir) = alone();
     let path = dir.path().join("saved");
-    fs::write(&path, [HEADER.as_bytes(), b"{\"path\":\"/\",\"data\":\"5 \x80\"}\n{\"end\":true}"].concat()).unwrap();
+    fs::write(
+        &path,
+        [
+            HEADER.as_bytes(),
+            b"{\"path\":\"/\",\"data\":\"5 \x80\"}\n{\"end\":true}",
+        ]
+        .concat(),
+    )
+    .unwrap();
     let (_, _, said) = cli(&server, &["import", "/r", path.to_str().unwrap()], "");
     assert!(said.contains("line 2: this is not UTF-8"), "{said}");
     fs::write(&path, b"ls /\ncreate /r \x80\n").unwrap();
-    let piped = quorate().args(["cli", "-server", &server.client]).stdin(fs::File::open(path).unwrap()).output().unwrap();
+    let piped = quorate()
+        .args(["cli", "-server", &server.client])
+        .stdin(fs::File::open(path).unwrap())
+        .output()
+        .unwrap();
     let said = String::from_utf8(piped.stderr).unwrap();
-    assert!(!piped.status.success() && said.contains("line 2: this is not UTF-8"), "{said}");
+    assert!(
+        !piped.status.success() && said.contains("line 2: this is not UTF-8"),
+        "{said}"
+    );
     assert_eq!(export(&server), "");
 }
 
@@ -234,17 +315,32 @@ fn import_and_export_resume_when_their_server_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
     let mut servers = start_all(&configs);
-    let topic = |n| format!("{{\"path\":\"/{n:04}\",\"acl\":[\"world:anyone:r\"],\"counter\":2}}\n{{\"path\":\"/{n:04}/state\",\"data\":\"x\"}}\n");
-    let file = format!("{HEADER}{{\"path\":\"/\"}}\n{}{{\"end\":true}}\n", (0..2000).map(topic).collect::<String>());
+    let topic = |n| {
+        format!(
+            "{{\"path\":\"/{n:04}\",\"acl\":[\"world:anyone:r\"],\"counter\":2}}\n{{\"path\":\"/{n:04}/state\",\"data\":\"x\"}}\n"
+        )
+    };
+    let file = format!(
+        "{HEADER}{{\"path\":\"/\"}}\n{}{{\"end\":true}}\n",
+        (0..2000).map(topic).collect::<String>()
+    );
     fs::write(dir.path().join("in"), &file).unwrap();
     // The import compares the tree twice before its first write.
-    for (words, packets) in [(["import", "/r", "in"], 6000), (["export", "/r", "out"], 500)] {
+    for (words, packets) in [
+        (["import", "/r", "in"], 6000),
+        (["export", "/r", "out"], 500),
+    ] {
         let server = servers.remove(0);
         let before = metric(&server, "zk_packets_received");
         let mut command = quorate();
-        command.args(["cli", "-server", &server.client]).args(words).current_dir(&dir);
+        command
+            .args(["cli", "-server", &server.client])
+            .args(words)
+            .current_dir(&dir);
         let mut copy = command.spawn().unwrap();
-        wait_for("a part of the copy", || (metric(&server, "zk_packets_received") > before + packets).then_some(()));
+        wait_for("a part of the copy", || {
+            (metric(&server, "zk_packets_received") > before + packets).then_some(())
+        });
         server.kill();
         servers.insert(0, Server::start(&configs[0]));
         assert!(copy.wait().unwrap().success(), "{words:?}");

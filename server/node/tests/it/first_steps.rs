@@ -181,12 +181,27 @@ fn transfer_moves_the_leadership_and_names_the_leader_at_a_follower() {
     let new = (old + 1) % servers.len();
     wait_for_table(&servers[old].admin, "3/3 voters serve clients");
     let transfer = |at: usize| {
-        let words = ["transfer", "--to", &(new + 1).to_string(), "--admin", &servers[at].admin];
+        let words = [
+            "transfer",
+            "--to",
+            &(new + 1).to_string(),
+            "--admin",
+            &servers[at].admin,
+        ];
         let output = quorate().args(words).output().unwrap();
-        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        (
+            output.status.success(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
     };
     let (passes, said) = transfer(new);
-    assert!(!passes && said.starts_with(&format!("server {} leads; run", old + 1)), "{said}");
-    assert_eq!(transfer(old), (true, format!("Server {} leads now\n", new + 1)));
+    assert!(
+        !passes && said.starts_with(&format!("server {} leads; run", old + 1)),
+        "{said}"
+    );
+    assert_eq!(
+        transfer(old),
+        (true, format!("Server {} leads now\n", new + 1))
+    );
     assert_eq!(leader_of(&servers), new);
 }

@@ -27,12 +27,42 @@ type Edit = fn(&mut Installation) -> Result<()>;
 /// A name, the difference before ZooKeeper starts and while it runs, and the text of the blocker if there is one.
 const CASES: [(&str, Edit, Edit, Option<&str>); 12] = [
     ("plain", |_| Ok(()), |_| Ok(()), None),
-    ("separate log", |it| it.add("dataLogDir=HOME/log"), |_| Ok(()), None),
-    ("required login", |it| it.add("sessionRequireClientSASLAuth=true"), |_| Ok(()), None),
-    ("harmless edit", |_| Ok(()), |it| it.add("autopurge.purgeInterval=1"), None),
-    ("relative data", |it| it.add("dataDir=data"), |_| Ok(()), Some("set dataDir=/")),
-    ("log directory removed from the file", |it| it.add("dataLogDir=HOME/log"), |it| it.add("dataLogDir=HOME/data"), Some("writes its log to")),
-    ("changed port", |_| Ok(()), |it| it.add(&format!("clientPort={}", ports::free()?)), Some("would serve clients at")),
+    (
+        "separate log",
+        |it| it.add("dataLogDir=HOME/log"),
+        |_| Ok(()),
+        None,
+    ),
+    (
+        "required login",
+        |it| it.add("sessionRequireClientSASLAuth=true"),
+        |_| Ok(()),
+        None,
+    ),
+    (
+        "harmless edit",
+        |_| Ok(()),
+        |it| it.add("autopurge.purgeInterval=1"),
+        None,
+    ),
+    (
+        "relative data",
+        |it| it.add("dataDir=data"),
+        |_| Ok(()),
+        Some("set dataDir=/"),
+    ),
+    (
+        "log directory removed from the file",
+        |it| it.add("dataLogDir=HOME/log"),
+        |it| it.add("dataLogDir=HOME/data"),
+        Some("writes its log to"),
+    ),
+    (
+        "changed port",
+        |_| Ok(()),
+        |it| it.add(&format!("clientPort={}", ports::free()?)),
+        Some("would serve clients at"),
+    ),
     (
         "taken admin port",
         |it| {
@@ -42,18 +72,34 @@ const CASES: [(&str, Edit, Edit, Option<&str>); 12] = [
         |_| Ok(()),
         Some("set admin.serverPort"),
     ),
-    ("changed password", |_| Ok(()), |it| it.set_password("other"), Some("refuses the password")),
+    (
+        "changed password",
+        |_| Ok(()),
+        |it| it.set_password("other"),
+        Some("refuses the password"),
+    ),
     (
         "login required by the service",
         |it| {
-            it.service_options.push("zookeeper.sessionRequireClientSASLAuth=true".to_owned());
+            it.service_options
+                .push("zookeeper.sessionRequireClientSASLAuth=true".to_owned());
             Ok(())
         },
         |_| Ok(()),
         Some("requires a login"),
     ),
-    ("limit that ZooKeeper ignores", |it| it.add("jute.maxbuffer=10000"), |_| Ok(()), Some("which ZooKeeper ignores")),
-    ("too many sessions", |it| it.add("quorate.sessions.max=1"), |_| Ok(()), Some("raise quorate.sessions.max")),
+    (
+        "limit that ZooKeeper ignores",
+        |it| it.add("jute.maxbuffer=10000"),
+        |_| Ok(()),
+        Some("which ZooKeeper ignores"),
+    ),
+    (
+        "too many sessions",
+        |it| it.add("quorate.sessions.max=1"),
+        |_| Ok(()),
+        Some("raise quorate.sessions.max"),
+    ),
 ];
 
 impl Installation {
@@ -68,8 +114,14 @@ impl Installation {
         for name in ["home", "elsewhere"] {
             fs::create_dir(it.path(name))?;
         }
-        let jaas = format!("java.security.auth.login.config={}", it.path("home/jaas.conf").display());
-        fs::write(it.path("home/java.env"), format!("SERVER_JVMFLAGS=-D{jaas}"))?;
+        let jaas = format!(
+            "java.security.auth.login.config={}",
+            it.path("home/jaas.conf").display()
+        );
+        fs::write(
+            it.path("home/java.env"),
+            format!("SERVER_JVMFLAGS=-D{jaas}"),
+        )?;
         it.service_options.push(jaas);
         it.set_password("secret")?;
         fs::write(it.path("home/zoo.cfg"), "")?;
@@ -89,12 +141,18 @@ impl Installation {
     fn add(&self, lines: &str) -> Result<()> {
         let config = self.path("home/zoo.cfg");
         let lines = lines.replace("HOME", &self.path("home").display().to_string());
-        Ok(fs::write(&config, fs::read_to_string(&config)? + &lines + "\n")?)
+        Ok(fs::write(
+            &config,
+            fs::read_to_string(&config)? + &lines + "\n",
+        )?)
     }
 
     fn set_password(&self, password: &str) -> Result<()> {
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
-        Ok(fs::write(self.path("home/jaas.conf"), format!("Server {{ {module} required user_app=\"{password}\"; }};"))?)
+        Ok(fs::write(
+            self.path("home/jaas.conf"),
+            format!("Server {{ {module} required user_app=\"{password}\"; }};"),
+        )?)
     }
 
     fn quorate(&self, words: &[&str]) -> Result<Command> {
@@ -106,7 +164,9 @@ impl Installation {
     /// Returns whether the command succeeds for a client with the login, or for one without.
     fn client(&self, logs_in: bool, words: &[&str]) -> Result<bool> {
         let mut command = self.quorate(&["cli", "-server", &self.address.to_string()])?;
-        command.args(logs_in.then_some("--sasl-user=app")).env("QUORATE_SASL_PASSWORD", "secret");
+        command
+            .args(logs_in.then_some("--sasl-user=app"))
+            .env("QUORATE_SASL_PASSWORD", "secret");
         Ok(command.args(words).output()?.status.success())
     }
 
@@ -124,7 +184,9 @@ impl Installation {
         wait_for("the server", LIMIT, || {
             let is_done = four_letter::mode(self.address).is_ok()
                 || server.ended().is_ok_and(|status| status.is_some())
-                || server.said().is_ok_and(|log| log.contains("serving clients"));
+                || server
+                    .said()
+                    .is_ok_and(|log| log.contains("serving clients"));
             is_done.then_some(()).ok_or_else(|| server.log_tail())
         })
     }
@@ -135,26 +197,46 @@ fn replace(before_start: Edit, while_running: Edit, blocker: Option<&str>) -> Re
     before_start(&mut it)?;
     let config = it.path("home/zoo.cfg");
     let mut command = apache::command(&config, &it.service_options)?;
-    let mut zookeeper = Process::start(command.current_dir(it.path("home")), &it.path("apache.log"))?;
+    let mut zookeeper =
+        Process::start(command.current_dir(it.path("home")), &it.path("apache.log"))?;
     it.wait_started(&mut zookeeper)?;
-    ensure!(it.client(true, &["create", "/kept"])?, "{}", zookeeper.log_tail());
+    ensure!(
+        it.client(true, &["create", "/kept"])?,
+        "{}",
+        zookeeper.log_tail()
+    );
     let _session = Client::connect(it.address, LIMIT);
     let before = it.observe()?;
     while_running(&mut it)?;
     let check = it.quorate(&["serve", "--check"])?.arg(&config).output()?;
     let said = String::from_utf8(check.stdout)?;
     let blockers = said.split_once("Blocks:").map(|(_, blockers)| blockers);
-    ensure!(check.status.success() == blocker.is_none() && blockers.unwrap_or_default().contains(blocker.unwrap_or_default()), "{said}");
+    ensure!(
+        check.status.success() == blocker.is_none()
+            && blockers
+                .unwrap_or_default()
+                .contains(blocker.unwrap_or_default()),
+        "{said}"
+    );
 
     zookeeper.terminate()?;
-    let mut server = Process::start(it.quorate(&["serve"])?.arg(&config), &it.path("quorate.log"))?;
+    let mut server = Process::start(
+        it.quorate(&["serve"])?.arg(&config),
+        &it.path("quorate.log"),
+    )?;
     it.wait_started(&mut server)?;
     let after = it.observe()?;
-    ensure!((after == before) == blocker.is_none(), "{before:?} before and {after:?} after:\n{said}\n{}", server.log_tail());
+    ensure!(
+        (after == before) == blocker.is_none(),
+        "{before:?} before and {after:?} after:\n{said}\n{}",
+        server.log_tail()
+    );
     Ok(())
 }
 
 #[test]
 fn check_blocks_exactly_the_replacements_that_clients_would_notice() -> Result<()> {
-    (CASES.into_iter()).try_for_each(|(name, before_start, while_running, blocker)| replace(before_start, while_running, blocker).context(name))
+    (CASES.into_iter()).try_for_each(|(name, before_start, while_running, blocker)| {
+        replace(before_start, while_running, blocker).context(name)
+    })
 }

@@ -13,12 +13,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use quorate_testkit::peers::wait_for;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use socket2::SockRef;
 
-use super::use_precise_timers;
+use crate::linux::use_precise_timers;
+use crate::peers::wait_for;
 
 /// Maximum size of one read, in bytes.
 const CHUNK_LEN_MAX: usize = 256 << 10;
