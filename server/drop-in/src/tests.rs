@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_settings::Mode;
+use quorate_settings::{BindAddress, Mode};
 use zk_core::Secret;
 
 use super::Flavor::{Bitnami, Confluent, Official};

@@ -154,17 +154,17 @@ mod tests {
 
     #[test]
     fn missing_file_error_names_config_key_and_line() {
-        let text = "java.security.auth.login.config=\"jaas.conf\"\ndataDir=/data\n";
+        let text = "java.security.auth.login.config=/conf/jaas.conf\ndataDir=/data\n";
         let r = Reader::new(Path::new("/conf/zoo.cfg"), text, &JvmFlags::default());
         let missing = |path: &str| ConfigError::Io {
             path: path.into(),
             op: "read",
             source: io::Error::from(io::ErrorKind::NotFound),
         };
-        let said = attribute_to_key(&r, missing("/conf/\"jaas.conf\"")).to_string();
+        let said = attribute_to_key(&r, missing("/conf/jaas.conf")).to_string();
         for part in [
             "/conf/zoo.cfg:1: java.security.auth.login.config=",
-            "quotes",
+            "check the path",
         ] {
             assert!(said.contains(part), "{said}");
         }

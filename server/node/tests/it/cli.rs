@@ -396,7 +396,7 @@ fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
             .args(["watch", root]);
         let mut watch = command.stdout(Stdio::piped()).spawn().unwrap();
         wait_for("the watch", || {
-            (metric(&server, "zk_watch_count") > 0).then_some(())
+            (metric(&server, "watch_count") > 0).then_some(())
         });
         cli(&server, &["create", "-p", &format!("{root}/a")], "");
         let mut lines = BufReader::new(watch.stdout.take().unwrap())
@@ -407,7 +407,7 @@ fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
         kill_process(Pid::from_child(&watch), Signal::INT).unwrap();
         assert!(watch.wait().unwrap().success());
         wait_for("the end of the watch", || {
-            (metric(&server, "zk_watch_count") == 0).then_some(())
+            (metric(&server, "watch_count") == 0).then_some(())
         });
     }
 }

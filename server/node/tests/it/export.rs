@@ -331,7 +331,7 @@ fn import_and_export_resume_when_their_server_is_killed() {
         (["export", "/r", "out"], 500),
     ] {
         let server = servers.remove(0);
-        let before = metric(&server, "zk_packets_received");
+        let before = metric(&server, "packets_received");
         let mut command = quorate();
         command
             .args(["cli", "-server", &server.client])
@@ -339,7 +339,7 @@ fn import_and_export_resume_when_their_server_is_killed() {
             .current_dir(&dir);
         let mut copy = command.spawn().unwrap();
         wait_for("a part of the copy", || {
-            (metric(&server, "zk_packets_received") > before + packets).then_some(())
+            (metric(&server, "packets_received") > before + packets).then_some(())
         });
         server.kill();
         servers.insert(0, Server::start(&configs[0]));

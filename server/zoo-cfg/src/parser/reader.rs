@@ -137,6 +137,7 @@ impl Reader {
         }
         let (first, second) = (absolute(name.into()), absolute(beside));
         let (shown, other) = (first.display(), second.display());
+        let remedy = typo_hint(name).unwrap_or("write the absolute path");
         match (first.canonicalize(), second.canonicalize()) {
             (Ok(found), Ok(hidden)) if found != hidden => {
                 self.warn(format!("{name}: using {shown} in the working directory, and not {other}; write the absolute path"));
@@ -144,11 +145,9 @@ impl Reader {
             }
             (Ok(_), _) => Ok(first),
             (Err(_), Ok(_)) => Ok(second),
-            (Err(error), Err(_)) if first == second => {
-                Err(format!("{shown}: {error}; write the absolute path"))
-            }
+            (Err(error), Err(_)) if first == second => Err(format!("{shown}: {error}; {remedy}")),
             (Err(error), Err(_)) => Err(format!(
-                "found neither {shown} nor {other}: {error}; write the absolute path"
+                "found neither {shown} nor {other}: {error}; {remedy}"
             )),
         }
     }

@@ -41,10 +41,25 @@ fn path_is_read_in_each_form_that_java_takes() {
         "file:/conf/j",
         "=file:///conf/j",
         "${dir}/j",
-        "j",
     ] {
         let r = reader(&format!("-Ddir=/conf -D{JAAS_KEY}={form}"));
         assert_eq!(path(&r).unwrap().unwrap(), Path::new("/conf/j"), "{form}");
+    }
+}
+
+#[test]
+fn relative_path_without_a_file_names_both_places_and_the_mistake() {
+    let text = format!("{JAAS_KEY}=\"j\"");
+    let r = Reader::new(Path::new("/conf/zoo.cfg"), &text, &JvmFlags::default());
+    let said = path(&r).unwrap_err().to_string();
+    let first = std::path::absolute("\"j\"").unwrap();
+    for part in [
+        "/conf/zoo.cfg:1",
+        first.to_str().unwrap(),
+        "/conf/\"j\"",
+        "quotes",
+    ] {
+        assert!(said.contains(part), "{said}");
     }
 }
 
