@@ -67,6 +67,8 @@ const CASES: [(&str, Edit, Edit, Option<&str>); 12] = [
         "taken admin port",
         |it| {
             it.other_program = Some(TcpListener::bind((Ipv4Addr::LOCALHOST, it.admin_port))?);
+            it.service_options
+                .push("zookeeper.admin.enableServer=false".to_owned());
             Ok(())
         },
         |_| Ok(()),
