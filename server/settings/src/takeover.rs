@@ -83,6 +83,14 @@ impl RunningZooKeeper {
         })
     }
 
+    /// Whether the process has `fips-mode`, with the configuration file `config`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read, or the value is invalid.
+    pub fn has_fips_mode(&self, config: &Path) -> Result<bool, ConfigError> {
+        Reader::new(config, &read_text(config)?, &self.flags).boolean("fips-mode")
+    }
+
     fn entry(&self, name: &str) -> PathBuf {
         Path::new("/proc").join(self.pid.to_string()).join(name)
     }

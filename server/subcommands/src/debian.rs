@@ -16,6 +16,9 @@ const SERVICE: &str = "quorate-zookeeper";
 /// The drop-in of the unit that `finish` writes.
 const DROP_IN: &str = "/etc/systemd/system/quorate-zookeeper.service.d/finished.conf";
 
+/// The file that exists from the first change of `finish` to its last, and so after an interruption.
+const IN_PROGRESS: &str = "/etc/quorate/finish-in-progress";
+
 /// The alias that exists while the service is enabled.
 const ALIAS: &str = "/etc/systemd/system/zookeeper.service";
 
@@ -58,7 +61,7 @@ fn guard(dpkg: Option<u32>) -> io::Result<i32> {
         ))?)),
         None => apt_removes(io::stdin().lock())?,
     };
-    if !removes || Path::new(DROP_IN).exists() || !is_in_use() {
+    if !removes || is_finished() || !is_in_use() {
         return Ok(0);
     }
     eprintln!(
@@ -69,10 +72,16 @@ fn guard(dpkg: Option<u32>) -> io::Result<i32> {
     Ok(REFUSED)
 }
 
+fn is_finished() -> bool {
+    Path::new(DROP_IN).exists() && !Path::new(IN_PROGRESS).exists()
+}
+
 fn is_in_use() -> bool {
     let is_enabled =
         std::fs::read_link(ALIAS).is_ok_and(|unit| unit.file_stem() == Some(SERVICE.as_ref()));
-    is_enabled || call("systemctl", &["is-active", "--quiet", SERVICE]).is_ok()
+    is_enabled
+        || Path::new(IN_PROGRESS).exists()
+        || call("systemctl", &["is-active", "--quiet", SERVICE]).is_ok()
 }
 
 fn is_package(word: &str) -> bool {

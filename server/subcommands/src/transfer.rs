@@ -1,6 +1,7 @@
 //! `quorate transfer`: moves the leadership to another voter.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use quorate_admin::client::Call;
@@ -12,6 +13,9 @@ use zk_wire::membership::Membership;
 
 use crate::local_admin::LocalAdmin;
 
+const SERVING_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The arguments of `quorate transfer`.
 #[derive(Debug, Args)]
 pub struct TransferArguments {
@@ -22,14 +26,18 @@ pub struct TransferArguments {
     server: LocalAdmin,
 }
 
+/// Returns the server's status, or `None` if it refuses to show that.
+fn status(arguments: &TransferArguments) -> io::Result<Option<StatusPage>> {
+    Ok(serde_json::from_value(arguments.server.send(Call::status())?).ok())
+}
+
 /// Transfers the leadership, and prints the new leader.
 ///
 /// # Errors
 /// Fails if the server is unreachable or does not lead, or if the transfer fails.
 pub fn run(arguments: &TransferArguments) -> io::Result<()> {
     let refusal = |why: &str| io::Error::other(terminal::escaped(why, Shape::Line).into_owned());
-    let status = serde_json::from_value::<StatusPage>(arguments.server.send(Call::status())?);
-    if let Ok(status) = status
+    if let Some(status) = status(arguments)?
         && let Some(leader) = status.leader.filter(|leader| *leader != status.server_id)
     {
         let members =
@@ -56,6 +64,17 @@ pub fn run(arguments: &TransferArguments) -> io::Result<()> {
                 .unwrap_or("the server names no new leader"),
         )
     })?;
+    // The old leader serves again only after the new one does.
+    let deadline = Instant::now() + SERVING_TIMEOUT;
+    while !status(arguments)?.is_some_and(|status| status.serving && status.leader == Some(leader))
+    {
+        if Instant::now() > deadline {
+            return Err(refusal(&format!(
+                "server {leader} was elected, but this server does not follow it; see `quorate ensemble`"
+            )));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
     println!("Server {leader} leads now");
     Ok(())
 }

@@ -23,6 +23,9 @@ pub fn stdout_printer() -> Printer {
     Box::new(|text| write_line(&mut io::stdout().lock(), &text, Shape::Lines))
 }
 
+/// Maximum number of warnings in a JSON result.
+const WARNINGS_MAX: usize = 1000;
+
 struct Inner {
     notices: Option<mpsc::Receiver<WatchedEvent>>,
     printer: Printer,
@@ -188,6 +191,31 @@ impl Output {
         self.events.drain();
         if !self.json {
             write_line(&mut io::stderr().lock(), &text.to_string(), Shape::Lines);
+        }
+    }
+
+    /// Prints a warning, which in JSON mode goes to the result's list `warnings`.
+    pub fn warn_in_result(&mut self, text: impl Display) {
+        self.warn(&text);
+        if self.json
+            && let Value::Array(warnings) = self.fields.entry("warnings").or_insert(json!([]))
+            && warnings.len() < WARNINGS_MAX
+        {
+            warnings.push(text.to_string().into());
+        }
+    }
+
+    /// Says that the watch of `path` is set. In JSON mode, that is a line before the events.
+    pub fn announce_watch(&mut self, path: &str, remark: &str) {
+        self.warn(format_args!(
+            "Watching {path}{remark}. Press Ctrl-C to stop"
+        ));
+        if self.json {
+            write_line(
+                &mut io::stdout().lock(),
+                &json!({"watching": path}).to_string(),
+                Shape::Line,
+            );
         }
     }
 

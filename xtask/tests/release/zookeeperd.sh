@@ -118,6 +118,19 @@ refused /etc/private.conf quorate debian finish
 serves quorate
 rm "$conf/java.env"
 
+# A drop-in that sorts later would keep the old user.
+override=$root/etc/systemd/system/quorate-zookeeper.service.d/override.conf
+printf '[Service]\nUser=zookeeper\n' >"$override"
+refused "another drop-in" quorate debian finish
+serves quorate
+rm "$override"
+
+# The step is killed at its last check. The packages stay protected, and the manual's commands complete it.
+# shellcheck disable=SC2016 # The inner shell expands it.
+printf '#!/bin/sh\nkill -KILL $PPID\n' | install -D /dev/stdin "$root/root/bin/runuser"
+refused "" env PATH=/root/bin:/usr/sbin:/usr/bin quorate debian finish
+refused "quorate debian finish" dpkg --purge zookeeperd zookeeper
+
 follow_manual 3
 test ! -e "$root/usr/bin/java"
 test ! -e "$root/var/lib/zookeeper"

@@ -103,7 +103,7 @@ impl Report {
         if let Some(zookeeper) = &zookeeper {
             self.compare_files(zookeeper, &settings)?;
             self.compare_ports(zookeeper, &settings);
-            self.compare_logins(&settings, port.as_ref());
+            self.compare_logins(&settings, port.as_ref(), zookeeper.has_fips_mode(config)?);
         }
         Ok(())
     }

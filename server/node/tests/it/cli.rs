@@ -395,13 +395,16 @@ fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
             .args(options)
             .args(["watch", root]);
         let mut watch = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(watch.stdout.take().unwrap())
+            .lines()
+            .map(Result::unwrap);
+        if !options.is_empty() {
+            assert_eq!(lines.next().unwrap(), r#"{"watching":"/json"}"#);
+        }
         wait_for("the watch", || {
             (metric(&server, "watch_count") > 0).then_some(())
         });
         cli(&server, &["create", "-p", &format!("{root}/a")], "");
-        let mut lines = BufReader::new(watch.stdout.take().unwrap())
-            .lines()
-            .map(Result::unwrap);
         let line = lines.nth(1).unwrap();
         assert!(line.contains(expected), "{line}");
         kill_process(Pid::from_child(&watch), Signal::INT).unwrap();

@@ -164,6 +164,26 @@ fn repeated_import_passes_over_unreadable_znodes_and_changes_no_foreign_acl() {
 }
 
 #[test]
+fn repeated_import_accepts_a_masked_acl_and_reports_a_counter_that_it_may_not_raise() {
+    let (server, _dir) = alone();
+    let root = r#"{"path":"/","acl":["world:anyone:cr","digest:ann:aGFzaA==:cdrwa"],"counter":2}"#;
+    let file = format!("{HEADER}{root}\n{{\"end\":true}}\n");
+    for (options, expected) in [
+        (&[][..], "The counter of /r stays below 2"),
+        (&[], "1 unchanged"),
+        (&["-n"], "higher counter: /r"),
+    ] {
+        let (passes, said) = import(&server, options, &file);
+        assert!(passes && said.contains(expected), "{said}");
+    }
+    let (_, result, _) = cli(&server, &["--json", "import", "/r", "-"], &file);
+    assert!(
+        result.contains(r#""warnings":["The counter of /r"#),
+        "{result}"
+    );
+}
+
+#[test]
 fn script_cannot_use_the_standard_streams_for_a_file() {
     let (server, _dir) = alone();
     let (_, _, errors) = cli(&server, &[], "import /r -\nexport /\n");

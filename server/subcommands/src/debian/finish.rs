@@ -1,6 +1,7 @@
 //! Moves the service off the files and the user of ZooKeeper's packages.
 //!
-//! The configuration is copied, and the data directory is renamed, so nothing is deleted. A failed step undoes the others.
+//! The configuration is copied, and the data directory is renamed, so nothing is deleted. A failed step undoes the others,
+//! and so does the next run after an interruption.
 
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +10,7 @@ use std::{fs, io};
 
 use quorate_settings::{JvmFlags, Settings};
 
-use super::{DROP_IN, SERVICE, call, is_in_use};
+use super::{DROP_IN, IN_PROGRESS, SERVICE, call, is_finished, is_in_use};
 
 const OLD_CONF: &str = "/etc/zookeeper/conf";
 const NEW_CONF: &str = "/etc/quorate/conf";
@@ -29,7 +30,7 @@ fn refuse<T>(why: String) -> io::Result<T> {
 }
 
 pub(super) fn run() -> io::Result<()> {
-    if Path::new(DROP_IN).exists() {
+    if is_finished() {
         println!("{SERVICE} already has its own user, configuration and data.");
         return Ok(());
     }
@@ -37,6 +38,10 @@ pub(super) fn run() -> io::Result<()> {
         return refuse(format!(
             "run this as root, after `systemctl enable --now {SERVICE}`"
         ));
+    }
+    if Path::new(IN_PROGRESS).exists() {
+        println!("Undoing an interrupted run first.");
+        undo()?;
     }
     let old = load(OLD_CONF)?;
     let real_conf = at(OLD_CONF, fs::canonicalize(OLD_CONF))?
@@ -48,33 +53,34 @@ pub(super) fn run() -> io::Result<()> {
         (OLD_CONF, NEW_CONF),
     ];
     check_preconditions(&old, &moves)?;
+    at(IN_PROGRESS, fs::write(IN_PROGRESS, ""))?;
+    call("sync", &[IN_PROGRESS, "/etc/quorate"])?;
     call("systemctl", &["stop", SERVICE])?;
-    let switched = switch(&old, &moves);
-    let undone = if switched.is_err() {
-        undo(&old)
-    } else {
-        Ok(())
-    };
-    match (switched, undone) {
-        (Err(error), Err(second)) => refuse(format!(
-            "{error}\n{SERVICE} stays stopped, because the changes could not be undone: {second}"
-        )),
-        (switched, _) => {
-            call("systemctl", &["daemon-reload"])?;
-            call("systemctl", &["start", SERVICE])?;
-            switched.or_else(|error| {
-                refuse(format!(
-                    "{error}\n{SERVICE} was started as before. Remove the cause, and run this again"
-                ))
-            })?;
-            println!(
-                "{SERVICE} was started as the user quorate, with {NEW_CONF}/zoo.cfg and the data in {}.\n\
-                 Once `quorate status` shows that it serves, you can remove ZooKeeper's packages and Java.",
-                load(NEW_CONF)?.data_dir.display()
-            );
-            Ok(())
-        }
+    if let Err(error) = switch(&old, &moves) {
+        return refuse(match undo() {
+            Ok(()) => format!(
+                "{error}\n{SERVICE} was started as before. Remove the cause, and run this again"
+            ),
+            Err(second) => format!(
+                "{error}\n{SERVICE} stays stopped, because the changes could not be undone: {second}"
+            ),
+        });
     }
+    start()?;
+    println!(
+        "{SERVICE} was started as the user quorate, with {NEW_CONF}/zoo.cfg and the data in {}.\n\
+         Once `quorate status` shows that it serves, you can remove ZooKeeper's packages and Java.",
+        load(NEW_CONF)?.data_dir.display()
+    );
+    Ok(())
+}
+
+/// Starts the service with its present unit, which ends the run.
+fn start() -> io::Result<()> {
+    call("sync", &[])?;
+    call("systemctl", &["daemon-reload"])?;
+    call("systemctl", &["start", SERVICE])?;
+    at(IN_PROGRESS, fs::remove_file(IN_PROGRESS))
 }
 
 fn load(directory: &str) -> io::Result<Settings> {
@@ -192,7 +198,20 @@ fn switch(old: &Settings, moves: &[(&str, &str)]) -> io::Result<()> {
         DROP_IN,
         fs::create_dir_all(directory).and_then(|()| fs::write(DROP_IN, unit)),
     )?;
-    call("sync", &[])?;
+    call("systemctl", &["daemon-reload"])?;
+    let unit = call(
+        "systemctl",
+        &[
+            "show",
+            "--property=User,Group,SupplementaryGroups,ExecStart",
+            SERVICE,
+        ],
+    )?;
+    if unit.contains("zookeeper") || !unit.contains(NEW_CONF) {
+        return refuse(format!(
+            "another drop-in of {SERVICE} sets its user, group or command; remove those lines, which `systemctl cat {SERVICE}` shows"
+        ));
+    }
     call(
         "runuser",
         &[
@@ -208,8 +227,11 @@ fn switch(old: &Settings, moves: &[(&str, &str)]) -> io::Result<()> {
     .map(drop)
 }
 
-fn undo(old: &Settings) -> io::Result<()> {
-    if !Path::new(OLD_HOME).exists() {
+/// Reverts any number of the steps of [`switch`], and starts the service as before.
+fn undo() -> io::Result<()> {
+    call("systemctl", &["stop", SERVICE])?;
+    let has_files = fs::read_dir(NEW_HOME).is_ok_and(|mut files| files.next().is_some());
+    if has_files || !Path::new(OLD_HOME).exists() {
         at(NEW_HOME, fs::rename(NEW_HOME, OLD_HOME))?;
     }
     call(
@@ -218,8 +240,9 @@ fn undo(old: &Settings) -> io::Result<()> {
             "-d", "-m", "750", "-o", "quorate", "-g", "quorate", NEW_HOME,
         ],
     )?;
-    change_owner(old, OLD_HOME, "quorate", "zookeeper")?;
-    call("rm", &["-rf", DROP_IN, NEW_CONF]).map(drop)
+    change_owner(&load(OLD_CONF)?, OLD_HOME, "quorate", "zookeeper")?;
+    call("rm", &["-rf", DROP_IN, NEW_CONF])?;
+    start()
 }
 
 /// Gives the files of the user and the group `from` to `to`.

@@ -116,7 +116,7 @@ async fn write_file(
             Found::Ephemeral => counts.ephemerals += 1,
             Found::Refused(failure) if progress.count == 0 => return Err(failure),
             Found::Refused(failure) if skips => {
-                out.warn(format_args!("Skipped: {}", failure.message()));
+                out.warn_in_result(format_args!("Skipped: {}", failure.message()));
                 counts.skipped += 1;
             }
             Found::Refused(failure) => {

@@ -188,9 +188,20 @@ impl Import<'_> {
         let (mut probes, mut permitted) = (Probes::default(), Ok(()));
         while steps.has_more() {
             let batch = self.next_batch(&mut steps, cx.client).await?;
-            for (Step { node, .. }, Difference { change, .. }) in &batch {
+            for (
+                Step { node, .. },
+                Difference {
+                    change,
+                    has_low_counter,
+                    ..
+                },
+            ) in &batch
+            {
                 counts.add(*change);
                 progress.advance(cx.out);
+                if is_preview && *has_low_counter {
+                    cx.out.line(format_args!("higher counter: {}", node.path));
+                }
                 let what = match change {
                     Change::Create if is_preview => "new",
                     Change::Unreadable if is_preview => "not readable",
@@ -249,7 +260,7 @@ impl Import<'_> {
             for why in parents::finish(cx.client, &complete).await? {
                 counts.low_counters += 1;
                 if counts.low_counters <= LISTED_MAX {
-                    cx.out.warn(why);
+                    cx.out.warn_in_result(why);
                 }
             }
         }

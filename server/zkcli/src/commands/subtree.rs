@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use zk_client::{Client, ClientError, code};
 use zk_wire::client::ErrorCode;
 use zk_wire::data::perms::ALL;
-use zk_wire::{Acl, Stat};
+use zk_wire::{Acl, Id, Stat};
 
 use crate::output::Output;
 
@@ -55,6 +55,14 @@ pub(super) async fn read_acl(client: &Client, path: &str) -> Result<(Vec<Acl>, S
         },
         stat,
     ))
+}
+
+/// Returns the user of a digest entry whose password hash the server hides from a session without the permission `a`.
+pub(super) fn masked_user(Acl { id, .. }: &Acl) -> Option<&str> {
+    let Id { scheme, id } = id;
+    id.as_deref()
+        .filter(|_| scheme.as_deref() == Some("digest"))?
+        .strip_suffix(":x")
 }
 
 /// Returns the number that the znode's next sequential child gets, which is the number of children ever created.

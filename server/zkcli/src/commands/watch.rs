@@ -33,9 +33,7 @@ pub(super) async fn follow(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Resu
     } else {
         ", which does not exist yet"
     };
-    cx.out.warn(format_args!(
-        "Watching {path}{remark}. Press Ctrl-C to stop"
-    ));
+    cx.out.announce_watch(path, remark);
     cx.out.field("path", path);
     tokio::select! {
         _ = interrupt.recv() => Ok(()),

@@ -30,6 +30,12 @@ const FLAG_SUFFIXES: [&str; 5] = [
 /// Maximum number of files that the scripts may source, which also ends a recursion.
 const SOURCED_MAX: usize = 16;
 
+/// Maximum number of expansions in an unevaluated text whose files are searched, which bounds the recursion.
+const EXPANSIONS_MAX: usize = 16;
+
+/// The variable with the options of zkCli, which the server does not get.
+const CLIENT_FLAGS: &str = "CLIENT_JVMFLAGS";
+
 /// Returns the text of a file, or `None` if it cannot be read. A `*` in the file's name selects several files.
 pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
@@ -38,7 +44,10 @@ type Input<'a> = Peekable<Chars<'a>>;
 /// A minimal shell interpreter that tracks variable assignments on top of the process environment.
 pub(super) struct Shell<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
+    /// Reads a script. The caller fails if one exists and is unreadable.
     read_file: ReadFile<'a>,
+    /// Reads a file that a command may use in any way, and that may well be unreadable.
+    search_file: ReadFile<'a>,
     sourced: usize,
     /// The words of the last `for` loop.
     loop_words: Vec<String>,
@@ -107,10 +116,12 @@ impl<'a> Shell<'a> {
     pub(super) fn new(
         environment: &'a dyn Fn(&str) -> Option<String>,
         read_file: ReadFile<'a>,
+        search_file: ReadFile<'a>,
     ) -> Self {
         Self {
             environment,
             read_file,
+            search_file,
             sourced: 0,
             loop_words: Vec::new(),
             assigned: BTreeMap::new(),
@@ -143,16 +154,17 @@ impl<'a> Shell<'a> {
     /// Returns the text of the file that the statement `words` sources, and whether its path is certain. If the directory is
     /// unknown, as in `$(dirname "$0")/more.sh`, it is most likely that of `zoo.cfg`.
     fn sourced_text(&mut self, words: &[String]) -> Option<(String, bool)> {
-        let mut words = words
-            .iter()
-            .skip_while(|word| ["then", "else", "do", "{"].contains(&word.as_str()));
-        let (command, path) = (words.next()?, words.next()?);
-        if !matches!(command.as_str(), "." | "source") || self.sourced == SOURCED_MAX {
-            return None;
-        }
+        // The command may follow a keyword, or the pattern of a `case`.
+        let is_source =
+            |word: &String| matches!(word.rsplit(['(', ')']).next(), Some("." | "source"));
+        let at = words.iter().position(is_source)?;
+        let path = words
+            .get(at + 1)
+            .filter(|_| self.sourced < SOURCED_MAX)?
+            .trim_end_matches(')');
         self.sourced += 1;
         if path.starts_with('/') && !path.contains([UNKNOWN, '*']) {
-            return Some(((self.read_file)(Path::new(path))?, true));
+            return Some(((self.read_file)(Path::new(path))?, at == 0));
         }
         // A name that is entirely unknown is most likely the variable of a loop.
         let texts: Vec<String> = match path
@@ -162,15 +174,20 @@ impl<'a> Shell<'a> {
             Some(directory) => self
                 .loop_words
                 .iter()
-                .filter_map(|word| self.possible_text(&format!("{directory}{word}")))
+                .filter_map(|word| {
+                    self.possible_text(&format!("{directory}{word}"), self.read_file)
+                })
                 .collect(),
-            None => self.possible_text(path).into_iter().collect(),
+            None => self
+                .possible_text(path, self.read_file)
+                .into_iter()
+                .collect(),
         };
         (!texts.is_empty()).then(|| (texts.join("\n"), false))
     }
 
     /// Returns the text of the files that a partly unknown `path` may name.
-    fn possible_text(&self, path: &str) -> Option<String> {
+    fn possible_text(&self, path: &str, read: ReadFile<'_>) -> Option<String> {
         let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
         let directory = match path.starts_with('/') && !directory.contains(UNKNOWN) {
             true => format!("{directory}/"),
@@ -181,17 +198,17 @@ impl<'a> Shell<'a> {
                 let nested = Path::new(&own)
                     .join(known.trim_start_matches('/'))
                     .join(name.replace(UNKNOWN, "*"));
-                if let Some(text) = (self.read_file)(&nested) {
+                if let Some(text) = read(&nested) {
                     return Some(text);
                 }
                 own
             }
         };
-        (self.read_file)(&Path::new(&directory).join(name.replace(UNKNOWN, "*")))
+        read(&Path::new(&directory).join(name.replace(UNKNOWN, "*")))
     }
 
     /// Returns the placeholder for the unevaluated `text` of an expansion or a command. It considers the variables that the
-    /// text names, and the files that it gives to `cat` or reads with `<`.
+    /// text names, and the files that its words name.
     fn unevaluated(&self, text: &str) -> String {
         let names: BTreeSet<&str> = text
             .split(|c| !is_name_char(&c))
@@ -203,18 +220,38 @@ impl<'a> Shell<'a> {
             .map(|value| unknown_from(&value))
             .collect();
         found.push(text.to_owned());
-        let files = text
-            .trim_start()
-            .strip_prefix("cat ")
-            .or(text.trim_start().strip_prefix('<'));
-        // Nested commands are not followed, which bounds the recursion.
-        if let Some(files) =
-            files.filter(|files| !files.contains(['`', '<']) && !files.contains("cat "))
-        {
-            let paths = self.statement(&mut files.chars().peekable()).words;
-            found.extend(paths.iter().filter_map(|path| self.possible_text(path)));
+        let mut input = text.chars().peekable();
+        while text.matches(['$', '`']).count() <= EXPANSIONS_MAX && input.peek().is_some() {
+            let words = self.statement(&mut input).words;
+            found.extend(words.iter().map(|word| self.options_in_file(word)));
         }
         unknown_from(&found.join(" "))
+    }
+
+    /// Returns the placeholder for the file that `word` names, without its comments.
+    fn options_in_file(&self, word: &str) -> String {
+        let path = word.trim_start_matches('<');
+        let is_named = !path.ends_with(UNKNOWN) && path.contains(|c: char| c.is_alphanumeric());
+        let text = is_named
+            .then(|| self.possible_text(path, self.search_file))
+            .flatten()
+            .unwrap_or_default();
+        let lines = text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
+        unknown_from(&lines.collect::<Vec<_>>().join(" "))
+    }
+
+    /// Returns the text of a skipped statement, with the options in the file of its `<`.
+    fn skipped_text(&self, words: &[String]) -> String {
+        let is_for_server =
+            |word: &&String| assignment(word).is_none_or(|(name, ..)| name != CLIENT_FLAGS);
+        let inputs = words
+            .iter()
+            .skip_while(|word| !word.starts_with('<'))
+            .take(2);
+        let inputs = inputs.map(|word| self.options_in_file(word));
+        Vec::from_iter(words.iter().filter(is_for_server).cloned().chain(inputs)).join(" ")
     }
 
     /// Like [`Self::run`], inside of `outer` conditions.
@@ -256,6 +293,9 @@ impl<'a> Shell<'a> {
                 let value = match (is_certain && is_plain, appends) {
                     (true, false) => value.to_owned(),
                     (true, true) => self.value(name).unwrap_or_default() + value,
+                    (false, _) if name == CLIENT_FLAGS => {
+                        self.value(name).unwrap_or_default() + " " + &unknown_from(value)
+                    }
                     // This assignment cannot be evaluated, so keep the variable's earlier JVM flags. The skipped
                     // statement is reported below.
                     (false, _) if holds_flags(name) => continue,
@@ -269,7 +309,11 @@ impl<'a> Shell<'a> {
                 self.assigned.insert(name.to_owned(), (file, value));
             }
             if !(is_certain && is_plain) {
-                skipped.push((line(), words.join(" ")));
+                skipped.push((line(), self.skipped_text(&words)));
+            } else {
+                // As in `export $(cat FILE)`, an unknown word may be an assignment.
+                let unknown = words.iter().filter(|word| word.starts_with(UNKNOWN));
+                skipped.extend(unknown.map(|word| (line(), word.clone())));
             }
         }
         skipped

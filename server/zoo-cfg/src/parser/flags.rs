@@ -180,12 +180,7 @@ impl JvmFlags {
             let read = (!is_missing).then(|| read_text(path))?;
             read.map_err(|error| failure.replace(Some(error))).ok()
         };
-        let read_file = |path: &Path| {
-            let texts = matching_files(path)
-                .into_iter()
-                .filter_map(|path| read_one(&path));
-            texts.reduce(|all, text| all + "\n" + &text)
-        };
+        let read_file = |path: &Path| read_matching(path, read_one);
         let real = |path: &Path| path.canonicalize().ok();
         let is_debian = directory
             .and_then(real)
@@ -230,7 +225,10 @@ impl JvmFlags {
         read_file: ReadFile<'_>,
     ) -> Self {
         let mut flags = Self::default();
-        let mut shell = Shell::new(&look_up, read_file);
+        let search_file = |path: &Path| {
+            read_matching(path, |path| path.is_file().then(|| read_text(path).ok())?)
+        };
+        let mut shell = Shell::new(&look_up, read_file, &search_file);
         for (file, text) in files {
             let skipped = shell.run(file, text);
             for (_, statement) in &skipped {
@@ -349,7 +347,7 @@ impl JvmFlags {
                 continue;
             }
             let why = format!(
-                "-D{name} depends on a command, a condition or an unknown variable; set {key} in zoo.cfg"
+                "-D{name} depends on a command, a condition or an unknown variable; set {key} in zoo.cfg, or remove the option if the server does not use it"
             );
             if is_security_key(key) {
                 let path = config.with_file_name(file);
@@ -359,6 +357,14 @@ impl JvmFlags {
         }
         Ok(warnings)
     }
+}
+
+/// Joins the texts of the files that `pattern` selects.
+fn read_matching(pattern: &Path, read: impl Fn(&Path) -> Option<String>) -> Option<String> {
+    let texts = matching_files(pattern)
+        .into_iter()
+        .filter_map(|path| read(&path));
+    texts.reduce(|all, text| all + "\n" + &text)
 }
 
 fn is_security_key(key: &str) -> bool {

@@ -242,3 +242,20 @@ fn check_blocks_exactly_the_replacements_that_clients_would_notice() -> Result<(
         replace(before_start, while_running, blocker).context(name)
     })
 }
+
+#[test]
+fn check_does_not_blame_a_password_that_zookeeper_refuses_because_of_fips_mode() -> Result<()> {
+    let it = Installation::new()?;
+    it.add("fips-mode=true")?;
+    let config = it.path("home/zoo.cfg");
+    let mut command = apache::command(&config, &it.service_options)?;
+    let mut zookeeper = Process::start(&mut command, &it.path("apache.log"))?;
+    it.wait_started(&mut zookeeper)?;
+    let check = it.quorate(&["serve", "--check"])?.arg(&config).output()?;
+    let said = String::from_utf8(check.stdout)?;
+    ensure!(
+        check.status.success() && said.contains("refuses all with fips-mode"),
+        "{said}"
+    );
+    Ok(())
+}

@@ -28,6 +28,9 @@ const LOGINS_MAX: usize = 50;
 /// The error with which a server closes a session that lacks a required login.
 const LOGIN_REQUIRED: i32 = -124;
 
+/// The first version in which `fips-mode` turns off logins with DIGEST-MD5.
+const FIPS_REFUSES_PASSWORDS: [u32; 3] = [3, 9, 4];
+
 /// The client port without TLS, at which a server may be running.
 pub(super) struct ClientPort(String);
 
@@ -57,6 +60,13 @@ impl ClientPort {
         } else {
             zxid
         })
+    }
+
+    fn version(&self) -> Option<[u32; 3]> {
+        let answer = self.ask("srvr")?;
+        let mut parts = Srvr::parse(&answer).build?.split(['.', '-', ',']);
+        let mut next = || parts.next()?.parse().ok();
+        Some([next()?, next()?, next()?])
     }
 
     /// Returns whether the server serves a session with this login; `None` without a clear answer.
@@ -271,7 +281,12 @@ impl Report {
     }
 
     /// Opens a session without a login, and one for each SASL user that Quorate would have.
-    pub(super) fn compare_logins(&mut self, settings: &Settings, port: Option<&ClientPort>) {
+    pub(super) fn compare_logins(
+        &mut self,
+        settings: &Settings,
+        port: Option<&ClientPort>,
+        has_fips_mode: bool,
+    ) {
         let enforced = &settings.auth.enforced_schemes;
         let admits_all = enforced.is_empty() || enforced.contains("ip");
         let Some((port, accepts)) = port.and_then(|port| Some((port, port.accepts(None)?))) else {
@@ -293,6 +308,11 @@ impl Report {
             };
             match (count < LOGINS_MAX).then(|| port.accepts(Some(login))).flatten() {
                 Some(true) => self.carried.push(format!("the login of {user}")),
+                Some(false) if has_fips_mode && port.version() >= Some(FIPS_REFUSES_PASSWORDS) => {
+                    return self.unchecked.push(
+                        "the passwords of the JAAS file, because ZooKeeper refuses all with fips-mode; Quorate will accept them".to_owned(),
+                    );
+                }
                 Some(false) => self.block(format_args!(
                     "ZooKeeper refuses the password that Quorate would expect of {user}; correct the JAAS file, or restart ZooKeeper with it"
                 )),

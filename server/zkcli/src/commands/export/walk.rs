@@ -13,7 +13,7 @@ use zk_wire::{Acl, Stat};
 
 use crate::commands::export_file::{Node, below};
 use crate::commands::subtree::{
-    BATCH_BYTES, BATCH_LEN, counter, read_acl, resume, sequence_number,
+    BATCH_BYTES, BATCH_LEN, counter, masked_user, read_acl, resume, sequence_number,
 };
 use crate::failure::Failure;
 
@@ -134,7 +134,7 @@ impl<'a, T: Tree> Walk<'a, T> {
         let (acl, stat) = self.tree.acl(&absolute).await?;
         Ok(if stat.ephemeral_owner != 0 {
             Entry::Done(Found::Ephemeral)
-        } else if acl.iter().any(is_masked) {
+        } else if acl.iter().any(|entry| masked_user(entry).is_some()) {
             refused(format!(
                 "the server hides the password hashes in the ACL of {absolute}; log in as a user with the permission a on it"
             ))
@@ -190,8 +190,4 @@ impl<'a, T: Tree> Walk<'a, T> {
 
 fn refused(why: String) -> Entry {
     Entry::Done(Found::Refused(Failure::new(why)))
-}
-
-fn is_masked(Acl { id, .. }: &Acl) -> bool {
-    id.scheme.as_deref() == Some("digest") && id.id.as_deref().is_some_and(|id| id.ends_with(":x"))
 }

@@ -162,7 +162,7 @@ impl Parent {
             let missing = wanted.saturating_sub(counter(&stat));
             if missing > RAISE_MAX {
                 return Ok(Some(format!(
-                    "an import raises a counter by at most {RAISE_MAX}"
+                    "an import leaves a counter that is more than {RAISE_MAX} too low"
                 )));
             }
             let mut missing = missing as usize;
@@ -173,7 +173,7 @@ impl Parent {
                 let ops = pair.iter().cycle().take(2 * pairs).cloned().collect();
                 if let Some((_, error)) = client.multi(ops).await? {
                     return Ok(Some(format!(
-                        "creating and deleting a child fails: {error}"
+                        "creating and deleting a child fails: {error}. Repeat the import with a login that may do both"
                     )));
                 }
                 missing -= pairs;

@@ -7,7 +7,7 @@ use zk_wire::path::is_within;
 use zk_wire::{Acl, Id};
 
 use crate::commands::export_file::{Node, Nodes, below};
-use crate::commands::subtree::{BATCH_BYTES, BATCH_LEN, read_acl, resume};
+use crate::commands::subtree::{BATCH_BYTES, BATCH_LEN, counter, masked_user, read_acl, resume};
 use crate::failure::{AtPath, Failure};
 
 /// Marks an interim ACL: one that the import has widened so that it can create the znode's children. It is the id of an
@@ -41,6 +41,8 @@ pub(super) struct Difference {
     /// Whether the znode in the tree has an interim ACL.
     pub(super) is_unfinished: bool,
     pub(super) is_ephemeral: bool,
+    /// Whether the znode exists with a lower counter than in the file.
+    pub(super) has_low_counter: bool,
 }
 
 /// A znode to import, with the absolute path and the ACL that it will have on the server.
@@ -55,6 +57,17 @@ pub(super) struct Step {
 
 pub(super) fn no_auth() -> ClientError {
     ClientError::Code(ErrorCode::NoAuth.to_wire())
+}
+
+/// Whether a server may show the ACL `wanted` as `shown`.
+fn is_shown_as(wanted: &[Acl], shown: &[Acl]) -> bool {
+    let is_same = |(wanted, shown): (&Acl, &Acl)| {
+        let user = wanted.id.id.as_deref().and_then(|id| id.split(':').next());
+        let is_masked = masked_user(shown).is_some_and(|masked| Some(masked) == user);
+        wanted == shown
+            || is_masked && (wanted.perms, &wanted.id.scheme) == (shown.perms, &shown.id.scheme)
+    };
+    wanted.len() == shown.len() && wanted.iter().zip(shown).all(is_same)
 }
 
 impl Step {
@@ -74,6 +87,7 @@ impl Step {
                 change,
                 is_unfinished: false,
                 is_ephemeral: false,
+                has_low_counter: false,
             })
         })
     }
@@ -102,7 +116,8 @@ impl Step {
             && acl
                 .iter()
                 .any(|entry| entry.id.id.as_deref() == Some(UNFINISHED));
-        let is_same_acl = self.keeps_acl || is_expanded || acl == *wanted || is_unfinished;
+        let is_same_acl =
+            self.keeps_acl || is_expanded || is_shown_as(wanted, &acl) || is_unfinished;
         let change = match is_same_data && is_same_acl {
             true => Change::None,
             false => Change::Overwrite {
@@ -114,6 +129,7 @@ impl Step {
             change,
             is_unfinished,
             is_ephemeral: stat.ephemeral_owner != 0,
+            has_low_counter: self.node.counter > Some(counter(&stat)),
         })
     }
 

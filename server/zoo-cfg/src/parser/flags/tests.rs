@@ -219,6 +219,13 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
         r#"JVMFLAGS="$(< "$ZOOCFGDIR/options")""#,
         r#"JVMFLAGS="$(cat "$(dirname "$0")/options" | xargs)""#,
         "JVMFLAGS=-D$X.sessionRequireClientSASLAuth=true",
+        "JVMFLAGS=$(grep -v '^#' HERE/options)",
+        r"JVMFLAGS=$(tr '\n' ' ' <HERE/options)",
+        "read JVMFLAGS < HERE/options",
+        "export $(cat HERE/conf.d/a.sh | xargs)",
+        "if . HERE/conf.d/a.sh; then :; fi",
+        r#"case "$HOSTNAME" in *) . HERE/conf.d/a.sh ;; esac"#,
+        "x && CLIENT_JVMFLAGS=LOGIN; JVMFLAGS=$CLIENT_JVMFLAGS",
         r#"for f in HERE/conf.d/*.sh; do . "$f"; done"#,
         r#"for f in "$(dirname "$0")"/conf.d/*; do [ -r "$f" ] && source "$f"; done"#,
         r#"for f in a b; do . "HERE/conf.d/$f.sh"; done"#,
@@ -233,6 +240,8 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
         "# JVMFLAGS=LOGIN",
         r#"CLIENT_JVMFLAGS="${X:+LOGIN}""#,
         "JVMFLAGS=-Xmx$(nproc)g",
+        "[ -f HERE/options ] && CLIENT_JVMFLAGS=LOGIN",
+        "JVMFLAGS=-Xmx$(cat $HEAP_FILE)",
     ] {
         check(script).expect(script);
     }
