@@ -1,4 +1,4 @@
-//! Production conditions that combine with any scenario: TLS, a distance between the servers and a slow disk. Both
+//! Production conditions that combine with any scenario: TLS, a distance between the servers, a slow disk and observers. Both
 //! server implementations get them by the same mechanism and the same configuration lines.
 
 pub mod disk;
@@ -43,6 +43,9 @@ pub struct Conditions {
     /// images are under --directory.
     #[arg(long, requires = "volume", conflicts_with = "log_directory")]
     pub separate_volumes: bool,
+    /// Add this many observers, which get no clients.
+    #[arg(long, default_value_t = 0)]
+    pub observers: usize,
 }
 
 impl Conditions {
@@ -62,7 +65,8 @@ impl Conditions {
             .volume
             .map(|limits| format!("{} MB/s and {} IOPS", limits.megabytes, limits.operations));
         let separate = self.separate_volumes.then(|| "separate volumes".to_owned());
-        let parts = [tls, delay, flush, volume, separate];
+        let observers = (self.observers > 0).then(|| format!("{} observers", self.observers));
+        let parts = [tls, delay, flush, volume, separate, observers];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
         parts.join(", ")
     }

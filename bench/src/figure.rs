@@ -81,6 +81,8 @@ figures! {
     ContextSwitches = "context_switches_per_request", "switches/request", 1;
     /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
+    /// CPU time of the leader per request, in microseconds.
+    LeaderTime = "leader_us_per_request", "leader us/request", 1;
     /// Time that Quorate's servers spent in serial request processing, under their core lock, as a percentage of their
     /// CPU time.
     CoreLockShare = "serial_percent", "serial %", 1;
@@ -100,6 +102,8 @@ figures! {
     Snapshots = "snapshots", "snapshots", 0;
     /// CPU time of the load generator per request, in microseconds.
     GeneratorTime = "generator_us_per_request", "generator us/request", 1;
+    /// Duration of the unmeasured load before the measurement, in seconds.
+    WarmUp = "warm_up_seconds", "warm-up s", 0;
     /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     SendDelay = "sent_late_p99_ms", "sent late p99 ms", 2;
     /// Percentage of the machine's CPU capacity used by processes other than the servers and the benchmark.

@@ -3,6 +3,7 @@
 mod disks;
 pub mod lease;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -48,6 +49,8 @@ pub struct ScenarioContext<'a> {
 pub struct Fleet {
     /// The server processes.
     pub ensemble: Ensemble,
+    kind: Kind,
+    /// The endpoints of the voters, which precede the observers in `ensemble`.
     endpoints: Vec<Endpoint>,
     options: Options,
     /// Number of nodes in the initial tree.
@@ -66,6 +69,10 @@ pub struct Fleet {
 pub struct Usage {
     /// Total CPU time of all servers.
     pub cpu_time: Duration,
+    /// CPU time of each server, by id.
+    pub cpu_times: BTreeMap<u8, Duration>,
+    /// The part of `cpu_time` that JIT compilers have used.
+    pub compiling: Duration,
     /// Total time that the servers spent in serial request processing, under their core lock. `None` if any server does
     /// not report this metric.
     pub locked: Option<Duration>,
@@ -132,10 +139,12 @@ impl Fleet {
             place: Some(options.directory()?),
             ..Settings::default()
         };
-        let disks = Disks::new(options, turn.servers)?;
+        let members = turn.servers + options.conditions.observers;
+        let disks = Disks::new(options, members)?;
         let (kind, binary) = turn.kind.program()?;
-        let mut ensemble = Ensemble::placed(&vec![kind; turn.servers], &settings, |server| {
+        let mut ensemble = Ensemble::placed(&vec![kind; members], &settings, |server| {
             server.binary.clone_from(&binary);
+            server.observer = usize::from(server.id) > turn.servers;
             // This replaces the options for tests, so the JVM has its default compilers and garbage collector.
             server.give_java_options(vec![format!("-Xmx{heap_mib}m")]);
         })?;
@@ -149,7 +158,8 @@ impl Fleet {
             let address = server.client_address();
             Ok(Endpoint { address, tls: None })
         });
-        let endpoints = endpoints.collect::<Result<_>>()?;
+        let mut endpoints: Vec<_> = endpoints.collect::<Result<_>>()?;
+        endpoints.truncate(turn.servers);
         let delay = options.conditions.delay.filter(|_| turn.servers > 1);
         let network = delay.map(|delay| Network::between(&mut ensemble.servers, delay));
         let network = network.transpose()?;
@@ -164,6 +174,7 @@ impl Fleet {
         let mut fleet = Self {
             disk_monitor: DiskBudgetMonitor::new(DiskBudget::new(directories, options.space << 30)),
             ensemble,
+            kind: turn.kind,
             endpoints,
             options: options.clone(),
             nodes,
@@ -186,6 +197,12 @@ impl Fleet {
         &self.options
     }
 
+    /// Whether the servers compile their code while they run.
+    #[must_use]
+    pub fn has_jit(&self) -> bool {
+        self.kind == Kind::Apache
+    }
+
     /// The relays between the servers. `None` without `--delay`, and for a standalone server.
     #[must_use]
     pub fn network(&self) -> Option<&Network> {
@@ -206,7 +223,7 @@ impl Fleet {
         self.ensemble.addresses()
     }
 
-    /// The servers' endpoints for the load generator, in the order of `ensemble.servers`.
+    /// The voters' endpoints for the load generator, in the order of `ensemble.servers`.
     #[must_use]
     pub fn endpoints(&self) -> Vec<Endpoint> {
         self.endpoints.clone()
@@ -237,6 +254,8 @@ impl Fleet {
     pub fn usage(&mut self) -> Result<Usage> {
         let mut usage = Usage {
             cpu_time: Duration::ZERO,
+            cpu_times: BTreeMap::new(),
+            compiling: Duration::ZERO,
             locked: Some(Duration::ZERO),
             switches: 0,
             resident: Vec::new(),
@@ -250,7 +269,10 @@ impl Fleet {
             let memory = process
                 .memory()
                 .with_context(|| format!("server {id} ended"))?;
-            usage.cpu_time += usage::process_cpu_time(process.id())?;
+            let cpu_time = usage::process_cpu_time(process.id())?;
+            usage.cpu_time += cpu_time;
+            usage.cpu_times.insert(id, cpu_time);
+            usage.compiling += usage::compiler_cpu_time(process.id())?;
             usage.switches += usage::context_switches(process.id())?;
             usage.resident.push(memory.resident);
             usage.peak = usage.peak.max(memory.peak);

@@ -28,6 +28,7 @@ pub mod suite;
 pub mod traffic;
 pub mod tree;
 pub mod usage;
+pub mod warm_up;
 
 use anyhow::{Context, Result, ensure};
 
@@ -90,7 +91,7 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
                 for &kind in &options.kinds {
                     ensure!(
                         kind != Kind::Baseline || scenario.has_baseline(options.conditions),
-                        "the baseline runs only set, create, get, latency and start, without --tls"
+                        "the baseline runs only set, create, get, latency and start, without --tls and --observers"
                     );
                     let mut turn = ScenarioContext {
                         options,

@@ -14,6 +14,7 @@ use super::fleet::{Fleet, Usage};
 use super::generator::{Generator, RunLimits, Schedule, Source};
 use super::record::{LatencyRecorder, Slice};
 use super::usage::{self, Device, DeviceWrites};
+use super::warm_up;
 
 /// A flush of the probe that takes longer than this many ms, beyond `--flush`, is a stall of the disk.
 pub const STALL_MS: f64 = 100.0;
@@ -33,6 +34,7 @@ const SLICE_MIN: Duration = Duration::from_millis(20);
 pub struct Meter {
     began: Instant,
     servers: Usage,
+    leader: u8,
     generator: Duration,
     /// CPU time of the whole benchmark process, which includes the relays and the simulated disk.
     benchmark: Duration,
@@ -55,6 +57,7 @@ impl Meter {
         Ok(Self {
             device: device.transpose()?,
             snapshots: fleet.snapshots()?,
+            leader: fleet.ensemble.leader()?,
             began: Instant::now(),
             servers: fleet.usage()?,
             generator: usage::thread_cpu_time()?,
@@ -102,6 +105,10 @@ impl Meter {
                 others.as_secs_f64() / time.as_secs_f64() / cores * 100.0,
             ),
         ];
+        let of_leader = |usage: &Usage| usage.cpu_times.get(&self.leader).copied();
+        if let Some((now, before)) = of_leader(&servers).zip(of_leader(&self.servers)) {
+            figures.push((Figure::LeaderTime, each(now.saturating_sub(before))));
+        }
         if let Some((now, before)) = servers.locked.zip(self.servers.locked) {
             let serial = each(now.saturating_sub(before)) / each(processor);
             figures.push((Figure::CoreLockShare, serial * 100.0));
@@ -139,8 +146,11 @@ pub fn measure(
     time: Duration,
 ) -> Result<(Figures, Vec<Chart>)> {
     let slice = (time / SLICES).max(SLICE_MIN);
-    let warm_up = RunLimits::time(fleet.options().warm_up_before(time));
-    generator.run(source, schedule, warm_up, &mut LatencyRecorder::new(slice)?)?;
+    let warm_up = warm_up::run(fleet, time, |time| {
+        let mut record = LatencyRecorder::new(slice)?;
+        generator.run(source, schedule, RunLimits::time(time), &mut record)?;
+        Ok(record.replies())
+    })?;
     let is_latency = match schedule {
         Schedule::Closed(in_flight) => in_flight * generator.sessions() == 1,
         Schedule::Open(_) | Schedule::Bursts { .. } => true,
@@ -152,6 +162,7 @@ pub fn measure(
         let mut record = LatencyRecorder::new(slice)?;
         generator.run(source, schedule, RunLimits::time(time), &mut record)?;
         let mut figures = meter.figures(fleet, &record)?;
+        figures.push(warm_up);
         if is_latency {
             let stalled = find(&figures, Figure::FlushMax).is_some_and(|ms| ms > stall_ms);
             if stalled && discarded + 1 < ATTEMPTS_MAX {

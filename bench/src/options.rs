@@ -11,9 +11,6 @@ use serde::Serialize;
 use crate::conditions::Conditions;
 use crate::kind::Kind;
 
-/// The default warm-up lasts for the measurement's duration divided by this number.
-const WARM_UP_DIVISOR: u32 = 5;
-
 /// The duration of a measurement in most scenarios, in seconds.
 pub const SECONDS: u64 = 5;
 
@@ -21,7 +18,7 @@ pub const SECONDS: u64 = 5;
 pub const DATA_LEN: usize = 100;
 
 /// The options that each row of `--suite` and `--instructions` sets for itself.
-const SET_BY_ROWS: [&str; 11] = [
+const SET_BY_ROWS: [&str; 12] = [
     "scenarios",
     "servers",
     "clients",
@@ -33,6 +30,7 @@ const SET_BY_ROWS: [&str; 11] = [
     "flush",
     "volume",
     "separate_volumes",
+    "observers",
 ];
 
 /// Compares rates, latencies, CPU time and memory of Quorate and Apache ZooKeeper.
@@ -74,9 +72,13 @@ pub struct Options {
     /// Duration of each measurement in seconds [default: 5, failover, clickhouse: 10, steady: 30, each soak period: 60].
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Duration of the unmeasured load before each measurement in seconds [default: a fifth of the measurement].
+    /// Duration of the unmeasured load before each measurement in seconds [default: a fifth of the measurement, and for
+    /// Apache until its CPU time per request has settled].
     #[arg(long, value_name = "SECONDS")]
     pub warm_up: Option<u64>,
+    /// Continue each warm-up for as long again, to check that it was long enough.
+    #[arg(long)]
+    pub double_warm_up: bool,
     /// Send a session's pending requests in one write. By default each request is one write, as in client libraries.
     #[arg(long)]
     pub coalesce: bool,
@@ -159,6 +161,17 @@ impl Options {
         {
             bail!("clickhouse needs --servers 3, and does not support --tls");
         }
+        let takes_observers = |scenario: &Scenario| {
+            use Scenario::{Churn, Create, Get, Latency, Mixed, Set};
+            matches!(scenario, Set | Create | Get | Mixed | Churn | Latency)
+        };
+        if self.conditions.observers > 0
+            && (self.servers.contains(&1) || !self.scenarios.iter().all(takes_observers))
+        {
+            bail!(
+                "--observers needs several --servers, and one of set, create, get, mixed, churn and latency"
+            );
+        }
         if !self.only.is_empty() && !self.suite && !self.instructions {
             bail!("--only needs --suite or --instructions");
         }
@@ -198,19 +211,6 @@ impl Options {
     #[must_use]
     pub fn time(&self, default: u64) -> Duration {
         Duration::from_secs(self.seconds.unwrap_or(default))
-    }
-
-    /// The duration of the warm-up before a measurement of the usual length.
-    #[must_use]
-    pub fn warm_up(&self) -> Duration {
-        self.warm_up_before(self.time(SECONDS))
-    }
-
-    /// The duration of the warm-up before a measurement that lasts for `time`.
-    #[must_use]
-    pub fn warm_up_before(&self, time: Duration) -> Duration {
-        self.warm_up
-            .map_or(time / WARM_UP_DIVISOR, Duration::from_secs)
     }
 
     /// The client counts to measure: `--clients`, or `default`.
@@ -300,7 +300,7 @@ impl Scenario {
             self,
             Self::Set | Self::Create | Self::Get | Self::Latency | Self::Start
         );
-        is_plain && !conditions.tls
+        is_plain && !conditions.tls && conditions.observers == 0
     }
 
     /// The scenario's name on the command line.

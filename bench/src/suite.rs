@@ -1,6 +1,6 @@
 //! The suite: a fixed list of measurements that make up the table of docs/benchmarks.md.
 //!
-//! Three JVMs on two cores need 15 seconds and more until their hot paths are compiled. To pay for that only once, the
+//! Three JVMs on two cores need a minute and more until their hot paths are compiled. To pay for that only once, the
 //! steps of a group run one after the other on the same servers. The implementations alternate from group to group.
 
 mod rows;
@@ -16,12 +16,9 @@ use self::rows::{GROUPS, Group, Row, Step};
 use crate::fleet::ScenarioContext;
 use crate::fleet::lease::FleetSlot;
 use crate::kind::Kind;
-use crate::options::{DATA_LEN, Options, SECONDS, Scenario};
+use crate::options::{DATA_LEN, Options, Scenario};
 use crate::tree::TreeCache;
 use crate::{Run, measure_one, report, scenarios, stop};
-
-/// The duration of the load that warms up a fresh JVM, as a multiple of a measurement's.
-const JIT_FACTOR: u64 = 4;
 
 /// A run of the suite, with its results so far.
 struct Suite<'a> {
@@ -74,31 +71,21 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
 impl Suite<'_> {
     fn measure_group(&mut self, group: &'static Group, kind: Kind, round: usize) -> Result<()> {
         let slot = FleetSlot::default();
-        let seconds = self.options.seconds.unwrap_or(SECONDS);
-        let has_jit = kind == Kind::Apache;
-        if let Some(load) = group.jit_load.filter(|_| has_jit) {
+        if let Some(load) = group.jit_load.filter(|_| kind == Kind::Apache) {
             self.progress.say("warming up Apache");
             let (scenario, mut options) = step_options(self.options, group, load)?;
-            // The JIT compilers of all servers share the cores, so a larger ensemble needs a longer warm-up.
-            let warm_up = seconds * JIT_FACTOR * u64::try_from(group.servers)?;
-            (options.seconds, options.warm_up) = (Some(warm_up), Some(0));
+            // Only the scenario's warm-up counts.
+            options.seconds = Some(1);
             let mut turn = context(&options, &mut self.trees, group, kind, &slot);
-            scenarios::run(&mut turn, scenario).context("the warm-up of Apache")?;
+            for outcome in scenarios::run(&mut turn, scenario).context("the warm-up of Apache")? {
+                self.progress
+                    .say(format!("  {}", report::table::brief(&outcome)));
+            }
         }
         for step in group.selected_steps(self.options) {
-            let (scenario, mut options) = step_options(self.options, group, step.arguments)?;
+            let (scenario, options) = step_options(self.options, group, step.arguments)?;
             if kind == Kind::Baseline && !scenario.has_baseline(options.conditions) {
                 continue;
-            }
-            if has_jit && options.warm_up.is_none() {
-                options.warm_up = match (group.jit_load, scenario) {
-                    (None, _) => Some(seconds * JIT_FACTOR),
-                    // The group's load has warmed up their code, so the default suffices.
-                    (Some(_), Scenario::Set | Scenario::Latency | Scenario::Locks) => None,
-                    // A longer warm-up would leave ClickHouse with more parts to merge than it has with Quorate.
-                    (Some(_), Scenario::Clickhouse) => None,
-                    (Some(_), _) => Some(seconds),
-                };
             }
             let mut turn = context(&options, &mut self.trees, group, kind, &slot);
             let runs = measure_one(self.progress, &mut turn, scenario, round)?;

@@ -30,6 +30,31 @@ pub fn process_cpu_time(id: u32) -> Result<Duration> {
     Ok(total.max(threads))
 }
 
+/// Returns the CPU time of the JIT compiler threads of a JVM, or zero for another process.
+///
+/// # Errors
+/// Fails if the process has exited.
+pub fn compiler_cpu_time(id: u32) -> Result<Duration> {
+    let mut time = Duration::ZERO;
+    for thread in fs::read_dir(format!("/proc/{id}/task"))? {
+        let thread = thread?.path();
+        // HotSpot's names, such as `C2 CompilerThread0`, are cut to 15 characters.
+        if fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.contains(" CompilerThre"))
+        {
+            time += Duration::from_nanos(schedstat(&thread, 0).unwrap_or_default());
+        }
+    }
+    Ok(time)
+}
+
+/// Returns the model of the machine's CPU, if the kernel names it.
+#[must_use]
+pub fn cpu_model() -> Option<String> {
+    let text = fs::read_to_string("/proc/cpuinfo").ok()?;
+    let line = text.lines().find(|line| line.starts_with("model name"))?;
+    Some(line.split_once(':')?.1.trim().to_owned())
+}
+
 /// Reads one field of the scheduler's statistics from a thread's directory in `/proc`. `None` if the thread has exited, or
 /// if the kernel keeps no such statistics.
 fn schedstat(directory: &Path, field: usize) -> Option<u64> {

@@ -33,7 +33,11 @@ impl Network {
         for server in &*servers {
             let relay = Relay::start(server.quorum_address(), round_trip)?;
             let (id, election) = (server.id, server.ports.election);
-            members.push((id, format!("server.{id}={}:{election}", relay.address())));
+            let role = if server.observer { ":observer" } else { "" };
+            members.push((
+                id,
+                format!("server.{id}={}:{election}{role}", relay.address()),
+            ));
             relays.push(relay);
         }
         for server in servers {

@@ -6,9 +6,10 @@ use quorate_testkit::peers::apache;
 
 use super::summary::Summary;
 use crate::Run;
-use crate::figure::{Figure, Outcome};
+use crate::figure::{Figure, Outcome, median};
 use crate::kind::Kind;
 use crate::measure::STALL_MS;
+use crate::usage;
 
 /// Metrics omitted from the tables, because they describe the quality of the measurement and not the server.
 const NOT_SHOWN: [Figure; 4] = [
@@ -19,7 +20,7 @@ const NOT_SHOWN: [Figure; 4] = [
 ];
 
 /// Metrics included in a progress line.
-const BRIEF: [Figure; 16] = [
+const BRIEF: [Figure; 18] = [
     Figure::ReadOnly,
     Figure::SessionsLost,
     Figure::Duration,
@@ -32,6 +33,8 @@ const BRIEF: [Figure; 16] = [
     Figure::AllNotified,
     Figure::DeviceBytes,
     Figure::ServerTime,
+    Figure::LeaderTime,
+    Figure::WarmUp,
     Figure::Floor,
     Figure::Memory,
     Figure::NodeMemory,
@@ -60,9 +63,23 @@ pub fn preamble(runs: &[Run]) -> String {
     let background = shares.reduce(f64::max).map_or_else(String::new, |most| {
         format!(" Up to {most:.0} % of these were busy with something else.")
     });
+    let model = usage::cpu_model().map_or_else(String::new, |model| format!(" of {model}"));
+    let is_real_disk =
+        |run: &&Run| run.conditions.flush.is_none() && run.conditions.volume.is_none();
+    let flushes = runs
+        .iter()
+        .filter(is_real_disk)
+        .filter_map(|run| run.outcome.get(Figure::FlushP50));
+    let flush = match Vec::from_iter(flushes).as_slice() {
+        [] => String::new(),
+        flushes => format!(
+            " A flush of its disk took {:.2} ms under load.",
+            median(flushes)
+        ),
+    };
     format!(
         "Apache is {}. Medians of all rounds; servers and clients share one machine with {cores} \
-         cores.{background}{}\n",
+         cores{model}.{background}{flush}{}\n",
         apache::VERSION,
         stall_note(outcomes())
     )

@@ -13,6 +13,7 @@ use crate::measure::{Meter, latency_chart};
 use crate::options::{Options, SECONDS};
 use crate::record::{LatencyRecorder, nanos};
 use crate::request::{CreateMode, Request};
+use crate::warm_up;
 
 /// Length of a time slice in the latency chart.
 const SLICE: Duration = Duration::from_millis(100);
@@ -117,12 +118,17 @@ pub(super) fn measure(
     recipe: &mut impl Recipe,
     case: String,
 ) -> Result<Outcome> {
-    run(generator, recipe, RunLimits::time(options.warm_up()))?;
+    let time = options.time(SECONDS);
+    let warm_up = warm_up::run(fleet, time, |time| {
+        Ok(run(generator, recipe, RunLimits::time(time))?.replies())
+    })?;
     let meter = Meter::new(fleet)?;
-    let record = run(generator, recipe, RunLimits::time(options.time(SECONDS)))?;
+    let record = run(generator, recipe, RunLimits::time(time))?;
+    let mut figures = meter.figures(fleet, &record)?;
+    figures.push(warm_up);
     Ok(Outcome {
         case,
-        figures: meter.figures(fleet, &record)?,
+        figures,
         charts: vec![latency_chart(&record)],
     })
 }

@@ -14,8 +14,10 @@ use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, RunLimits};
 use crate::measure::Meter;
+use crate::options::SECONDS;
 use crate::request::Request;
 use crate::tree;
+use crate::warm_up;
 
 /// Defaults for `--clients` and `--nodes`.
 const SESSIONS: usize = 10_000;
@@ -27,7 +29,7 @@ const WATCHES: usize = 100;
 /// Number of sessions that reconnect repeatedly during the warm-up.
 const WARM_UP_SESSIONS: usize = 32;
 
-/// Maximum number of reconnects in the warm-up. Each leaves a local port in TIME_WAIT.
+/// Maximum number of reconnects in one period of the warm-up. Each leaves a local port in TIME_WAIT.
 const WARM_UP_RECONNECTS_MAX: u64 = 10_000;
 
 /// Gives both implementations Linux's default maximum backlog. With Apache's default of 50, the result would mostly
@@ -74,12 +76,12 @@ fn measure(turn: &mut ScenarioContext<'_>, sessions: usize) -> Result<Outcome> {
         attempts: 0,
         began: 0,
     };
-    let warm_up = RunLimits {
-        time: options.warm_up(),
-        requests: WARM_UP_RECONNECTS_MAX,
-    };
     let mut generator = storm.open_sessions(&doomed, WARM_UP_SESSIONS)?;
-    recipe::run(&mut generator, &mut storm, warm_up).context("during the warm-up")?;
+    let warm_up = warm_up::run(&mut fleet, options.time(SECONDS), |time| {
+        let requests = WARM_UP_RECONNECTS_MAX;
+        Ok(recipe::run(&mut generator, &mut storm, RunLimits { time, requests })?.replies())
+    })
+    .context("during the warm-up")?;
     drop(generator);
 
     let mut generator = storm
@@ -93,7 +95,7 @@ fn measure(turn: &mut ScenarioContext<'_>, sessions: usize) -> Result<Outcome> {
         RunLimits::requests(sessions as u64),
     )?;
     let mut figures = meter.figures(&mut fleet, &record)?;
-    figures.push((Figure::Recovered, record.time().as_secs_f64()));
+    figures.extend([(Figure::Recovered, record.time().as_secs_f64()), warm_up]);
 
     generator.add(&storm.survivors, 1)?;
     let mut proof = Fanout::new([shared], sessions);

@@ -12,6 +12,7 @@ use crate::measure::{Meter, latency_chart};
 use crate::options::SECONDS;
 use crate::record::{LatencyRecorder, nanos};
 use crate::request::Request;
+use crate::warm_up;
 
 /// Default for `--clients`: the number of watching clients.
 const CLIENTS: usize = 1_000;
@@ -34,10 +35,13 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         // One extra session performs the writes.
         let mut generator = Generator::connect(&fleet.endpoints(), clients + 1)?;
         let mut record = LatencyRecorder::new(Duration::from_millis(100))?;
-        let warm = Instant::now() + options.warm_up();
-        while Instant::now() < warm {
-            change(&mut generator, &mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
-        }
+        let warm_up = warm_up::run(&mut fleet, options.time(SECONDS), |time| {
+            let (began, mut record) = (Instant::now(), LatencyRecorder::new(NOTIFY_TIMEOUT)?);
+            while began.elapsed() < time {
+                change(&mut generator, &mut record)?;
+            }
+            Ok(record.replies())
+        })?;
         let meter = Meter::new(&mut fleet)?;
         let began = Instant::now();
         record.begin(generator.now());
@@ -46,7 +50,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
             last.push(change(&mut generator, &mut record)?);
         }
         let mut figures = meter.figures(&mut fleet, &record)?;
-        figures.push((Figure::AllNotified, median(&last)));
+        figures.extend([(Figure::AllNotified, median(&last)), warm_up]);
         outcomes.push(Outcome {
             case: format!("{clients} watch"),
             figures,

@@ -10,11 +10,12 @@ pub(super) struct Group {
     pub(super) servers: usize,
     /// Command-line arguments that all steps share.
     pub(super) shared: &'static str,
-    /// The arguments of the load that warms up Apache's JVMs. `None` if the only step needs fresh servers.
+    /// The arguments of a heavy load that precedes Apache's first step, because a light one would take hours to make the
+    /// code hot. `None` if the only step needs fresh servers.
     pub(super) jit_load: Option<&'static str>,
     pub(super) steps: &'static [Step],
-    /// Whether the group takes minutes, and therefore runs only with Quorate.
-    is_long: bool,
+    /// Whether the group runs only with Quorate, because its JVMs would not fit on one small machine.
+    is_large: bool,
 }
 
 /// One scenario, and the rows that its cases yield.
@@ -39,7 +40,11 @@ pub(super) struct Row {
 impl Group {
     /// Whether this implementation runs the group.
     pub(super) fn runs(&self, kind: Kind) -> bool {
-        !self.is_long || kind == Kind::Quorate
+        match kind {
+            Kind::Quorate => true,
+            Kind::Apache => !self.is_large,
+            Kind::Baseline => !self.is_large && self.servers <= 3,
+        }
     }
 
     /// The steps with a row that `--only` selects.
@@ -52,6 +57,7 @@ impl Group {
 const SET: &str = "set --clients 30 --in-flight 8";
 const SET_1KB: &str = "set --clients 30 --in-flight 8 --data 1000";
 const SET_SLOWLY: &str = "set --clients 30 --rate 1000";
+const SET_STEADILY: &str = "set --clients 30 --rate 2000";
 const GET: &str = "get --clients 30 --in-flight 8";
 const CREATE: &str = "create --clients 30 --in-flight 8";
 const GET_COALESCED: &str = "get --clients 30 --in-flight 8 --coalesce";
@@ -80,6 +86,9 @@ pub(super) const GROUPS: &[Group] = &[
             row("CPU time per setData at 1,000/s", "", Figure::ServerTime, "µs"),
             row("context switches per setData at 1,000/s", "", Figure::ContextSwitches, "switches"),
         ]),
+        step("set --clients 30", &[requests("growth: setData of 30 clients")]),
+        step("set --clients 300", &[requests("growth: setData of 300 clients")]),
+        step("set --clients 3000", &[requests("growth: setData of 3,000 clients")]),
         step("watch", &[row("one change to 1,000 watchers", "", Figure::AllNotified, "ms until the last")]),
         step("registry", &[
             rate("registry: reads that set watches", "getData with a watch", "requests/s"),
@@ -88,8 +97,20 @@ pub(super) const GROUPS: &[Group] = &[
         step(SET_1KB, &[requests("setData of 1 kB, three servers")]),
         step(CREATE, &[requests("create, three servers")]),
     ]),
+    group(5, "", Some(SET), &[
+        step(SET, &[requests("growth: setData, five voters"), leader_time("growth: the leader's CPU time, five voters")]),
+    ]),
+    large_group(3, "--delay 0", &[
+        step(SET_STEADILY, &[leader_time("growth: the leader's CPU time, no observer"), peer_bytes("growth: the leader's traffic, no observer", "")]),
+    ]),
+    large_group(3, "--delay 0 --observers 3", &[
+        step(SET_STEADILY, &[leader_time("growth: the leader's CPU time, 3 observers"), peer_bytes("growth: the leader's traffic, 3 observers", "")]),
+    ]),
+    large_group(3, "--delay 0 --observers 12", &[
+        step(SET_STEADILY, &[leader_time("growth: the leader's CPU time, 12 observers"), peer_bytes("growth: the leader's traffic, 12 observers", "")]),
+    ]),
     // The tree has no leaves, as the locks need it. The heap suffices for the largest nodes.
-    group(3, "--heap 2500", Some("locks"), &[
+    group(3, "--heap 2500 --space 60", Some("locks"), &[
         step("locks", &[rate("contended locks", "", "acquisitions/s")]),
         step("inserts", &[rate("imitation of ClickHouse's inserts", "", "inserts/s")]),
         step("large", &[
@@ -131,6 +152,13 @@ pub(super) const GROUPS: &[Group] = &[
         step(GET, &[requests("TLS: getData")]),
         step(SET, &[requests("TLS: setData")]),
     ]),
+    group(3, "--volume 125/3000 --separate-volumes --delay 1", Some(SET), &[
+        step(SET, &[requests("cloud volumes, 1 ms apart: setData"), device_bytes("cloud volumes, 1 ms apart: written per setData")]),
+    ]),
+    group(3, "--tls --volume 125/3000 --separate-volumes --delay 1", Some(SET), &[
+        step(SET, &[requests("production: setData")]),
+        step(LATENCY, &[latency("production: one write at a time, follower", AT_FOLLOWER)]),
+    ]),
     group(3, "--delay 1 --flush 2", Some(SET), &[
         step(LATENCY, &[
             latency("1 ms apart, 2 ms flush: one write, leader", AT_LEADER),
@@ -146,13 +174,13 @@ pub(super) const GROUPS: &[Group] = &[
         ]),
         step(SET, &[requests("30 ms apart, 2 ms flush: setData")]),
     ]),
-    long_group(1, "--nodes 10000000", &[
+    large_group(1, "--nodes 10000000", &[
         step("start", &[
             row("10M nodes: start", "", Figure::Started, "s"),
             row("10M nodes: memory", "", Figure::Memory, "MiB"),
         ]),
     ]),
-    long_group(3, "--space 60", &[
+    large_group(3, "--space 60", &[
         step("scale", &[
             duration("10M nodes: no operation", "no operation"),
             duration("10M nodes: snapshot on the leader", "snapshot"),
@@ -163,7 +191,7 @@ pub(super) const GROUPS: &[Group] = &[
             duration("10M nodes: restart of the leader", "restart of the leader"),
         ]),
     ]),
-    long_group(3, "--space 60 --volume 125/3000 --separate-volumes", &[
+    large_group(3, "--space 60 --volume 125/3000 --separate-volumes", &[
         step("scale", &[
             duration("separate volumes: no operation", "no operation"),
             duration("separate volumes: snapshot on the leader", "snapshot"),
@@ -187,13 +215,13 @@ const fn group(
         shared,
         jit_load,
         steps,
-        is_long: false,
+        is_large: false,
     }
 }
 
-const fn long_group(servers: usize, shared: &'static str, steps: &'static [Step]) -> Group {
+const fn large_group(servers: usize, shared: &'static str, steps: &'static [Step]) -> Group {
     Group {
-        is_long: true,
+        is_large: true,
         ..group(servers, shared, None, steps)
     }
 }
@@ -225,6 +253,10 @@ const fn latency(label: &'static str, case: &'static str) -> Row {
 
 const fn peer_bytes(label: &'static str, case: &'static str) -> Row {
     row(label, case, Figure::PeerBytes, "bytes/setData")
+}
+
+const fn leader_time(label: &'static str) -> Row {
+    row(label, "", Figure::LeaderTime, "µs/setData")
 }
 
 const fn device_bytes(label: &'static str) -> Row {

@@ -18,6 +18,9 @@ const HEADINGS: [&str; 9] = [
     "notes",
 ];
 
+/// The share of a core from which the generator's only thread counts as the limit of a rate.
+const GENERATOR_BUSY_MIN: f64 = 0.75;
+
 /// Formats a line for each row that has results, in the order of the suite.
 pub(super) fn markdown(results: &[(&Row, &Run)]) -> String {
     let mut lines = vec![HEADINGS.map(str::to_owned).to_vec()];
@@ -37,10 +40,8 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
     let medians = |figure| kinds.map(|kind| median_of(runs, kind, figure));
     let cells = |figure| medians(figure).map(|v| v.map_or("-".into(), |v| text(figure, v)));
     let triple = |figure| (medians(figure) != [None; 3]).then(|| cells(figure).join(" / "));
-    let lead = |ahead: Option<f64>, behind: Option<f64>| match ahead.zip(behind) {
-        Some((ahead, behind)) if row.figure == Figure::Rate => format!("{:.2}", ahead / behind),
-        Some((ahead, behind)) => format!("{:.2}", behind / ahead),
-        None => String::new(),
+    let lead_cell = |ahead, behind| {
+        lead(row.figure, ahead, behind).map_or_else(String::new, |lead| format!("{lead:.2}"))
     };
     let mut notes = Vec::new();
     if row.figure == Figure::P50 {
@@ -62,6 +63,32 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
         notes.extend(triple(Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
     }
     notes.extend(triple(Figure::SessionsLost).map(|lost| format!("{lost} sessions lost")));
+    let limited = kinds
+        .into_iter()
+        .filter(|kind| row.figure == Figure::Rate && is_generator_limit(runs, *kind));
+    notes.extend(limited.map(|kind| format!("the generator limits {}", kind.name())));
+    let of_round = |round| {
+        let runs: Vec<&Run> = runs
+            .iter()
+            .copied()
+            .filter(|run| run.round == round)
+            .collect();
+        lead(
+            row.figure,
+            median_of(&runs, Kind::Quorate, row.figure),
+            median_of(&runs, Kind::Apache, row.figure),
+        )
+    };
+    let mut leads: Vec<f64> = (1..=runs.iter().map(|run| run.round).max().unwrap_or(0))
+        .filter_map(of_round)
+        .collect();
+    leads.sort_unstable_by(f64::total_cmp);
+    if let [lowest, .., highest] = leads.as_slice() {
+        notes.push(format!("rounds from {lowest:.2} to {highest:.2}"));
+    }
+    notes.extend(
+        median_of(runs, Kind::Apache, Figure::WarmUp).map(|time| format!("{time:.0} s of warm-up")),
+    );
     let is_stalled = |run: &&&Run| run.outcome.get(Figure::Stalled) == Some(1.0);
     let stalled = runs.iter().filter(is_stalled).count();
     notes.extend((stalled > 0).then(|| format!("the disk stalled in {stalled} run(s)")));
@@ -79,14 +106,33 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
         row.unit.to_owned(),
         apache_cell,
         quorate_cell,
-        lead(quorate, apache),
+        lead_cell(quorate, apache),
         baseline_cell,
-        lead(baseline, quorate),
+        lead_cell(baseline, quorate),
         triple(Figure::ServerTime)
             .filter(|_| has_cpu)
             .unwrap_or_default(),
         notes.join(", "),
     ]
+}
+
+/// Returns the factor by which `ahead` is better than `behind`.
+fn lead(figure: Figure, ahead: Option<f64>, behind: Option<f64>) -> Option<f64> {
+    let (ahead, behind) = ahead.zip(behind)?;
+    Some(if figure == Figure::Rate {
+        ahead / behind
+    } else {
+        behind / ahead
+    })
+}
+
+fn is_generator_limit(runs: &[&Run], kind: Kind) -> bool {
+    let (rate, cost) = (
+        median_of(runs, kind, Figure::Rate),
+        median_of(runs, kind, Figure::GeneratorTime),
+    );
+    rate.zip(cost)
+        .is_some_and(|(rate, micros)| rate * micros / 1e6 >= GENERATOR_BUSY_MIN)
 }
 
 fn median_of(runs: &[&Run], kind: Kind, figure: Figure) -> Option<f64> {
@@ -99,6 +145,34 @@ fn median_of(runs: &[&Run], kind: Kind, figure: Figure) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::report::summary::tests::run;
+
+    #[test]
+    fn notes_name_a_saturated_generator_and_the_range_of_the_rounds() {
+        let rates = [
+            (Kind::Apache, 1, 50e3),
+            (Kind::Quorate, 1, 150e3),
+            (Kind::Apache, 2, 60e3),
+            (Kind::Quorate, 2, 120e3),
+        ];
+        let runs = rates.map(|(kind, round, rate)| {
+            let mut run = Run {
+                round,
+                ..run(kind, 1, rate)
+            };
+            run.outcome.figures.push((Figure::GeneratorTime, 6.0));
+            run
+        });
+        let row = Row {
+            label: "",
+            case: "",
+            figure: Figure::Rate,
+            unit: "",
+        };
+        assert_eq!(
+            line(&row, &runs.each_ref())[8],
+            "the generator limits Quorate, rounds from 2.00 to 3.00"
+        );
+    }
 
     #[test]
     fn speedup_factor_is_above_one_for_a_higher_rate_and_below_one_for_a_higher_latency() {

@@ -1,0 +1,129 @@
+//! The unmeasured load before a measurement.
+//!
+//! How long a JVM compiles depends on the machine, so Apache's warm-up has no fixed length. It runs in periods until
+//! the servers have *settled*: the JIT compilers are idle, and the CPU time per unit of work has stopped falling. Each
+//! sign alone misleads. Busy compilers add a constant cost, and idle ones may be waiting for a method to become hot.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+
+use crate::figure::{Figure, median};
+use crate::fleet::Fleet;
+
+const PERIOD: Duration = Duration::from_secs(2);
+
+/// Number of periods in each of the two windows that are compared. Their medians ignore a snapshot or a collection.
+const WINDOW_LEN: usize = 3;
+
+/// The highest share of the compilers in the CPU time of settled servers.
+const COMPILING_SHARE_MAX: f64 = 0.03;
+
+/// The largest relative fall of the CPU time per unit from one window to the next, in settled servers.
+const FALL_MAX: f64 = 0.05;
+
+/// The time after which a workload that has not settled fails.
+const SETTLE_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The warm-up of a server without a JIT compiler lasts for the measurement's duration divided by this number.
+const DIVISOR: u32 = 5;
+
+/// The servers' CPU time in one period.
+#[derive(Debug, Clone, Copy)]
+struct Period {
+    /// Microseconds per unit of work.
+    cost: f64,
+    compiling_share: f64,
+}
+
+fn is_settled(periods: &[Period]) -> bool {
+    let mut windows = periods.rchunks_exact(WINDOW_LEN);
+    let (Some(last), Some(before)) = (windows.next(), windows.next()) else {
+        return false;
+    };
+    let cost = |window: &[Period]| median(&Vec::from_iter(window.iter().map(|period| period.cost)));
+    let compiling: f64 = last.iter().map(|period| period.compiling_share).sum();
+    compiling / WINDOW_LEN as f64 <= COMPILING_SHARE_MAX
+        && cost(last) >= cost(before) * (1.0 - FALL_MAX)
+}
+
+/// Warms the servers up for a measurement that lasts for `time`, and returns the duration of the warm-up as a figure.
+/// `load` runs the workload for the given time, and returns the number of its completed units.
+///
+/// # Errors
+/// Fails if `load` fails, a server has exited, or Apache does not settle.
+pub fn run(
+    fleet: &mut Fleet,
+    time: Duration,
+    mut load: impl FnMut(Duration) -> Result<u64>,
+) -> Result<(Figure, f64)> {
+    let began = Instant::now();
+    match fleet.options().warm_up {
+        None if fleet.has_jit() => settle(fleet, &mut load)?,
+        fixed => drop(load(fixed.map_or(time / DIVISOR, Duration::from_secs))?),
+    }
+    if fleet.options().double_warm_up {
+        let end = Instant::now() + began.elapsed();
+        while Instant::now() < end {
+            load(PERIOD)?;
+        }
+    }
+    Ok((Figure::WarmUp, began.elapsed().as_secs_f64()))
+}
+
+fn settle(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> Result<()> {
+    let (began, mut periods, mut before) = (Instant::now(), Vec::new(), fleet.usage()?);
+    while !is_settled(&periods) {
+        ensure!(
+            began.elapsed() < SETTLE_TIMEOUT,
+            "Apache has not settled in {SETTLE_TIMEOUT:?}; --warm-up sets a fixed time. The last periods: {:.2?}",
+            periods.rchunks(2 * WINDOW_LEN).next().unwrap_or_default()
+        );
+        let units = load(PERIOD)?.max(1);
+        fleet.snapshots()?;
+        let after = fleet.usage()?;
+        let cpu_time = after.cpu_time.saturating_sub(before.cpu_time);
+        periods.push(Period {
+            cost: cpu_time.as_secs_f64() * 1e6 / units as f64,
+            compiling_share: after
+                .compiling
+                .saturating_sub(before.compiling)
+                .div_duration_f64(cpu_time),
+        });
+        before = after;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_are_settled_only_with_a_flat_cost_and_idle_compilers() {
+        for (name, costs, compiling_share, expected) in [
+            ("flat", &[300, 70, 71, 69, 70, 68, 70][..], 0.01, true),
+            ("too short", &[70, 70, 70, 70, 70], 0.01, false),
+            ("falling", &[90, 86, 82, 78, 74, 70], 0.01, false),
+            ("flat while compiling", &[290; 9], 0.4, false),
+            ("a snapshot", &[70, 140, 70, 70, 70, 70], 0.01, true),
+            (
+                "falling, with a snapshot",
+                &[90, 86, 82, 78, 140, 70],
+                0.01,
+                false,
+            ),
+            ("a growing tree", &[70, 72, 74, 76, 78, 80], 0.01, true),
+        ] {
+            let period = |cost: &i32| Period {
+                cost: f64::from(*cost),
+                compiling_share,
+            };
+            assert_eq!(
+                is_settled(&Vec::from_iter(costs.iter().map(period))),
+                expected,
+                "{name}"
+            );
+        }
+    }
+}
