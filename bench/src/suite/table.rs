@@ -18,6 +18,9 @@ const HEADINGS: [&str; 9] = [
     "notes",
 ];
 
+/// The implementations, in the order of the columns.
+const KINDS: [Kind; 3] = [Kind::Apache, Kind::Quorate, Kind::Baseline];
+
 /// The share of a core from which the generator's only thread counts as the limit of a rate.
 const GENERATOR_BUSY_MIN: f64 = 0.75;
 
@@ -36,16 +39,48 @@ pub(super) fn markdown(results: &[(&Row, &Run)]) -> String {
 }
 
 fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
-    let kinds = [Kind::Apache, Kind::Quorate, Kind::Baseline];
-    let medians = |figure| kinds.map(|kind| median_of(runs, kind, figure));
-    let cells = |figure| medians(figure).map(|v| v.map_or("-".into(), |v| text(figure, v)));
-    let triple = |figure| (medians(figure) != [None; 3]).then(|| cells(figure).join(" / "));
     let lead_cell = |ahead, behind| {
         lead(row.figure, ahead, behind).map_or_else(String::new, |lead| format!("{lead:.2}"))
     };
+    let has_cpu = [
+        Figure::Rate,
+        Figure::P50,
+        Figure::AllNotified,
+        Figure::Recovered,
+    ]
+    .contains(&row.figure);
+    let [apache, quorate, baseline] = KINDS.map(|kind| median_of(runs, kind, row.figure));
+    let [apache_cell, quorate_cell, baseline_cell] = cells(runs, row.figure);
+    vec![
+        row.label.to_owned(),
+        row.unit.to_owned(),
+        apache_cell,
+        quorate_cell,
+        lead_cell(quorate, apache),
+        baseline_cell,
+        lead_cell(baseline, quorate),
+        triple(runs, Figure::ServerTime)
+            .filter(|_| has_cpu)
+            .unwrap_or_default(),
+        [details(row, runs), caveats(row, runs)].concat().join(", "),
+    ]
+}
+
+fn cells(runs: &[&Run], figure: Figure) -> [String; 3] {
+    KINDS.map(|kind| median_of(runs, kind, figure).map_or("-".into(), |value| text(figure, value)))
+}
+
+/// Formats the medians of all implementations, if any has the figure.
+fn triple(runs: &[&Run], figure: Figure) -> Option<String> {
+    let is_measured = runs.iter().any(|run| run.outcome.get(figure).is_some());
+    is_measured.then(|| cells(runs, figure).join(" / "))
+}
+
+/// Returns the further figures that belong to the row's main one.
+fn details(row: &Row, runs: &[&Run]) -> Vec<String> {
     let mut notes = Vec::new();
     if row.figure == Figure::P50 {
-        notes.extend(triple(Figure::Floor).map(|floor| format!("floor {floor} ms")));
+        notes.extend(triple(runs, Figure::Floor).map(|floor| format!("floor {floor} ms")));
     }
     if row.figure == Figure::Duration {
         let shown = [
@@ -60,28 +95,30 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
         }));
     }
     if row.figure == Figure::Started {
-        notes.extend(triple(Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
+        notes.extend(triple(runs, Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
     }
-    notes.extend(triple(Figure::SessionsLost).map(|lost| format!("{lost} sessions lost")));
-    let limited = kinds
+    notes.extend(triple(runs, Figure::SessionsLost).map(|lost| format!("{lost} sessions lost")));
+    notes
+}
+
+/// Returns the notes on how far the row's figures can be trusted.
+fn caveats(row: &Row, runs: &[&Run]) -> Vec<String> {
+    let limited = KINDS
         .into_iter()
         .filter(|kind| row.figure == Figure::Rate && is_generator_limit(runs, *kind));
-    notes.extend(limited.map(|kind| format!("the generator limits {}", kind.name())));
+    let mut notes =
+        Vec::from_iter(limited.map(|kind| format!("the generator limits {}", kind.name())));
     let of_round = |round| {
         let runs: Vec<&Run> = runs
             .iter()
             .copied()
             .filter(|run| run.round == round)
             .collect();
-        lead(
-            row.figure,
-            median_of(&runs, Kind::Quorate, row.figure),
-            median_of(&runs, Kind::Apache, row.figure),
-        )
+        let [apache, quorate, _] = KINDS.map(|kind| median_of(&runs, kind, row.figure));
+        lead(row.figure, quorate, apache)
     };
-    let mut leads: Vec<f64> = (1..=runs.iter().map(|run| run.round).max().unwrap_or(0))
-        .filter_map(of_round)
-        .collect();
+    let rounds = runs.iter().map(|run| run.round).max().unwrap_or(0);
+    let mut leads: Vec<f64> = (1..=rounds).filter_map(of_round).collect();
     leads.sort_unstable_by(f64::total_cmp);
     if let [lowest, .., highest] = leads.as_slice() {
         notes.push(format!("rounds from {lowest:.2} to {highest:.2}"));
@@ -92,28 +129,7 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
     let is_stalled = |run: &&&Run| run.outcome.get(Figure::Stalled) == Some(1.0);
     let stalled = runs.iter().filter(is_stalled).count();
     notes.extend((stalled > 0).then(|| format!("the disk stalled in {stalled} run(s)")));
-    let has_cpu = [
-        Figure::Rate,
-        Figure::P50,
-        Figure::AllNotified,
-        Figure::Recovered,
-    ]
-    .contains(&row.figure);
-    let [apache, quorate, baseline] = medians(row.figure);
-    let [apache_cell, quorate_cell, baseline_cell] = cells(row.figure);
-    vec![
-        row.label.to_owned(),
-        row.unit.to_owned(),
-        apache_cell,
-        quorate_cell,
-        lead_cell(quorate, apache),
-        baseline_cell,
-        lead_cell(baseline, quorate),
-        triple(Figure::ServerTime)
-            .filter(|_| has_cpu)
-            .unwrap_or_default(),
-        notes.join(", "),
-    ]
+    notes
 }
 
 /// Returns the factor by which `ahead` is better than `behind`.

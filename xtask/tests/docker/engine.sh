@@ -9,6 +9,7 @@ cd "$(dirname "$script")/../../.."
 if [ "$1" != --isolated ]; then
     scratch=$(mktemp -d)
     cgroup=quorate-docker-$$
+    # shellcheck disable=SC2317,SC2329 # The trap calls it.
     clean_up() {
         local group
         for group in /sys/fs/cgroup/{,*/}"$cgroup"; do

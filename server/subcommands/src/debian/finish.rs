@@ -142,7 +142,7 @@ fn check_preconditions(old: &Settings, moves: &[(&str, &str)]) -> io::Result<()>
     Ok(())
 }
 
-/// Copies the configuration, moves the data, changes the unit, and checks the result as the new user.
+/// Copies the configuration, moves the data, and changes the unit.
 fn switch(old: &Settings, moves: &[(&str, &str)]) -> io::Result<()> {
     let before = data_ids(old)?;
     call(
@@ -190,6 +190,11 @@ fn switch(old: &Settings, moves: &[(&str, &str)]) -> io::Result<()> {
         ));
     }
     change_owner(&new, NEW_HOME, "zookeeper", "quorate")?;
+    change_unit()
+}
+
+/// Gives the unit the new user and configuration, and checks that the server could start with them.
+fn change_unit() -> io::Result<()> {
     let unit = format!(
         "# Written by `quorate debian finish`.\n[Service]\nUser=quorate\nExecStart=\nExecStart=/usr/bin/quorate serve {NEW_CONF}/zoo.cfg\n"
     );

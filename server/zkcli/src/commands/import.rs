@@ -170,13 +170,15 @@ impl Import<'_> {
         try_join_all(steps.next_batch()?.into_iter().map(async |step| {
             let path = &step.node.path;
             let difference = step.compare(client).await.at(path)?;
-            match difference.change {
-                _ if difference.is_ephemeral => Err(Failure::new(format!(
+            if difference.is_ephemeral {
+                return Err(Failure::new(format!(
                     "{path} is ephemeral; stop the client that owns it"
-                ))),
-                Change::Unreadable if self.overwrites => Err(step::no_auth()).at(path),
-                _ => Ok((step, difference)),
+                )));
             }
+            if difference.change == Change::Unreadable && self.overwrites {
+                return Err(step::no_auth()).at(path);
+            }
+            Ok((step, difference))
         }))
         .await
     }

@@ -19,11 +19,13 @@ use crate::output::Events;
 
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 
+/// The value, the ACL and the names of the children.
+type FakeNode = (Option<Bytes>, Vec<Acl>, Vec<String>);
+
 /// A tree behind a slow link.
 #[derive(Default)]
 struct FakeTree {
-    /// The value, the ACL and the names of the children, by path.
-    nodes: BTreeMap<String, (Option<Bytes>, Vec<Acl>, Vec<String>)>,
+    nodes: BTreeMap<String, FakeNode>,
     bytes_read: Cell<usize>,
 }
 

@@ -121,11 +121,10 @@ impl<'a, T: Tree> Walk<'a, T> {
         };
         outcome.or_else(|error| {
             let failure = Failure::from_client_error(&error, Some(&below(self.root, &path)));
-            match error {
-                _ if error.is(ErrorCode::NoNode) => Ok(Vec::new()),
-                _ if error.is(ErrorCode::NoAuth) => Ok(vec![Entry::Done(Found::Refused(failure))]),
-                _ => Err(failure),
+            if error.is(ErrorCode::NoAuth) {
+                return Ok(vec![Entry::Done(Found::Refused(failure))]);
             }
+            error.is(ErrorCode::NoNode).then(Vec::new).ok_or(failure)
         })
     }
 

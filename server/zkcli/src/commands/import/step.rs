@@ -78,10 +78,12 @@ impl Step {
 
     pub(super) async fn compare(&self, client: &Client) -> Result<Difference, ClientError> {
         self.compare_existing(client).await.or_else(|error| {
-            let change = match error {
-                _ if error.is(ErrorCode::NoNode) => Change::Create,
-                _ if error.is(ErrorCode::NoAuth) => Change::Unreadable,
-                _ => return Err(error),
+            let change = if error.is(ErrorCode::NoNode) {
+                Change::Create
+            } else if error.is(ErrorCode::NoAuth) {
+                Change::Unreadable
+            } else {
+                return Err(error);
             };
             Ok(Difference {
                 change,
