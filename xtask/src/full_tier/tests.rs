@@ -137,6 +137,7 @@ fn stages_are_selected_by_name_or_group_and_an_unknown_name_is_refused() {
         [
             "code/docs",
             "release/drop-in",
+            "release/docker",
             "release/machines",
             "release/install"
         ]

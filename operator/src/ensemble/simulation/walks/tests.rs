@@ -39,8 +39,8 @@ fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early() {
     check_mutants([
-        (Mutant::ShrinksFirst, Faults, "is scaled away", 0),
-        (Mutant::RestartsAtOnce, Faults, "is away", 5),
+        (Mutant::ShrinksFirst, Faults, "is scaled away", 1),
+        (Mutant::RestartsAtOnce, Faults, "is away", 7),
     ]);
 }
 
@@ -48,8 +48,8 @@ fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early(
 #[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
     check_mutants([
-        (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 0),
-        (Mutant::IgnoresLag, Faults, "=True, but", 0),
+        (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 136),
+        (Mutant::IgnoresLag, Faults, "=True, but", 2),
     ]);
 }
 
@@ -67,7 +67,7 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
             Mutant::RecoversWhileUnreachable,
             Faults,
             "a quorum has data",
-            32,
+            121,
         ),
     ]);
 }
@@ -76,8 +76,8 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned_objects() {
     check_mutants([
-        (Mutant::AdoptsCopies, Mistakes, "dials the original", 0),
-        (Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 0),
+        (Mutant::AdoptsCopies, Mistakes, "dials the original", 6),
+        (Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 8),
     ]);
 }
 
@@ -89,13 +89,13 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
             Mutant::DelegatesRetention("whenDeleted"),
             Mistakes,
             "did not ask",
-            0,
+            17,
         ),
         (
             Mutant::DelegatesRetention("whenScaled"),
             Mistakes,
             "did not ask",
-            2,
+            4,
         ),
     ]);
 }
@@ -104,7 +104,7 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
     check_mutants([
-        (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 11),
+        (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 26),
         (Mutant::SkipsTrial, Faults, "a bad template", 36),
     ]);
 }
@@ -113,7 +113,7 @@ fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs() {
     check_mutants([
-        (Mutant::IgnoresSecrets, Mistakes, "does not start", 63),
+        (Mutant::IgnoresSecrets, Mistakes, "does not start", 101),
         (Mutant::IgnoresDeletedClaims, Mistakes, "volume is gone", 61),
     ]);
 }
@@ -121,7 +121,7 @@ fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs()
 #[test]
 #[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_lets_old_servers_restart_after_a_migration() {
-    check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 16)]);
+    check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 28)]);
 }
 
 #[test]

@@ -2,12 +2,15 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{self, Poll, Wake};
 
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use tokio::time::{Instant, sleep};
+use tokio::sync::Notify;
 use zk_wire::data::perms::ALL;
 use zk_wire::{Acl, Id, Stat};
 
@@ -17,7 +20,14 @@ use crate::commands::export_file::Nodes;
 use crate::commands::subtree::BATCH_BYTES;
 use crate::output::Events;
 
-const ROUND_TRIP: Duration = Duration::from_millis(50);
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
 
 /// The value, the ACL and the names of the children.
 type FakeNode = (Option<Bytes>, Vec<Acl>, Vec<String>);
@@ -27,6 +37,8 @@ type FakeNode = (Option<Bytes>, Vec<Acl>, Vec<String>);
 struct FakeTree {
     nodes: BTreeMap<String, FakeNode>,
     bytes_read: Cell<usize>,
+    replies: Notify,
+    round_trips: Cell<usize>,
 }
 
 impl FakeTree {
@@ -45,11 +57,27 @@ impl FakeTree {
         self.add(parent, name, data, vec![Acl::world(ALL)])
     }
 
-    async fn export(&self) -> (Vec<u8>, Counts) {
+    /// Completes `work`. Whenever it is blocked, one round trip answers all of its requests.
+    fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        let (mut work, woken) = (pin!(work), Arc::<Woken>::default());
+        let waker = woken.clone().into();
+        loop {
+            if let Poll::Ready(outcome) = work.as_mut().poll(&mut task::Context::from_waker(&waker))
+            {
+                return outcome;
+            }
+            if !woken.0.swap(false, Ordering::Relaxed) {
+                self.round_trips.update(|count| count + 1);
+                self.replies.notify_waiters();
+            }
+        }
+    }
+
+    fn export(&self) -> (Vec<u8>, Counts) {
         let mut out = Output::new(true, Events::new(Box::new(drop), true, false));
         let mut file = Vec::new();
-        let counts = write_file(Walk::new(self, "/"), true, &mut out, &mut file)
-            .await
+        let counts = self
+            .run(write_file(Walk::new(self, "/"), true, &mut out, &mut file))
             .unwrap();
         (file, counts)
     }
@@ -61,7 +89,7 @@ impl Tree for FakeTree {
     }
 
     async fn data(&self, path: &str) -> Result<Option<Bytes>, ClientError> {
-        sleep(ROUND_TRIP).await;
+        self.replies.notified().await;
         let data = self.nodes[path].0.clone();
         self.bytes_read
             .update(|bytes| bytes + data.as_ref().map_or(0, Bytes::len));
@@ -69,7 +97,7 @@ impl Tree for FakeTree {
     }
 
     async fn children(&self, path: &str) -> Result<(Vec<String>, Stat), ClientError> {
-        sleep(ROUND_TRIP).await;
+        self.replies.notified().await;
         let (data, _, names) = &self.nodes[path];
         let stat = Stat {
             num_children: i32::try_from(names.len()).unwrap(),
@@ -157,12 +185,12 @@ fn generated_tree(seed: u64) -> FakeTree {
     tree
 }
 
-#[tokio::test(start_paused = true)]
-async fn import_reads_every_export_and_gets_the_same_values() {
+#[test]
+fn import_reads_every_export_and_gets_the_same_values() {
     let (mut exported, mut skipped) = (0, 0);
     for seed in 0..300 {
         let tree = generated_tree(seed);
-        let (file, counts) = tree.export().await;
+        let (file, counts) = tree.export();
         let mut nodes = Nodes::new(file.as_slice()).unwrap();
         let mut read = 0;
         while let Some(node) = nodes
@@ -193,8 +221,8 @@ async fn import_reads_every_export_and_gets_the_same_values() {
     );
 }
 
-#[tokio::test(start_paused = true)]
-async fn tree_with_one_child_for_each_parent_takes_few_round_trips() {
+#[test]
+fn tree_with_one_child_for_each_parent_takes_few_round_trips() {
     let mut tree = FakeTree::default();
     tree.add_open("/", "", None);
     for topic in 0..2500 {
@@ -203,13 +231,12 @@ async fn tree_with_one_child_for_each_parent_takes_few_round_trips() {
             tree.add_open(&parent, name, None)
         });
     }
-    let start = Instant::now();
-    assert_eq!(tree.export().await.1.exported, 10_001);
-    assert!(start.elapsed() < 40 * ROUND_TRIP, "{:?}", start.elapsed());
+    assert_eq!(tree.export().1.exported, 10_001);
+    assert!(tree.round_trips.get() < 40, "{:?}", tree.round_trips);
 }
 
-#[tokio::test(start_paused = true)]
-async fn walk_reads_a_bounded_size_of_values_ahead() {
+#[test]
+fn walk_reads_a_bounded_size_of_values_ahead() {
     let mut tree = FakeTree::default();
     tree.add_open("/", "", None);
     let value = Bytes::from(vec![b'x'; 1 << 20]);
@@ -218,7 +245,7 @@ async fn walk_reads_a_bounded_size_of_values_ahead() {
     }
     let mut walk = Walk::new(&tree, "/");
     for _ in ["root", "first child"] {
-        walk.next().await.unwrap().unwrap();
+        tree.run(walk.next()).unwrap().unwrap();
     }
     assert_eq!(tree.bytes_read.get(), BATCH_BYTES);
 }
