@@ -81,11 +81,17 @@ fn values_that_the_tree_has_too_do_not_count() {
 fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
     let (server, _dir) = server(SMALL_BUDGET);
     let _writer = writer(&server, 100);
+    let mut clients: Vec<Client> = (0..12).map(|_| connect(&server)).collect();
+    let sent: Vec<_> = (clients.iter_mut().enumerate())
+        .map(|(first, client)| request(client, (0..20).map(|n| copy((first * 8 + n) % 100))))
+        .collect();
+    wait_for("a full budget", || {
+        (reached(&server, "replies_bytes") > 0).then_some(())
+    });
     std::thread::scope(|scope| {
-        for first in 0..12 {
-            let mut client = connect(&server);
+        for (mut client, xids) in clients.into_iter().zip(sent) {
             scope.spawn(move || {
-                for xid in request(&mut client, (0..20).map(|n| copy((first * 8 + n) % 100))) {
+                for xid in xids {
                     // Limits the link to 20 MB/s.
                     std::thread::sleep(Duration::from_millis(50));
                     read(&mut client, xid);
@@ -93,7 +99,6 @@ fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
             });
         }
     });
-    assert!(reached(&server, "replies_bytes") > 0);
     assert_eq!(closed(&server), 0);
 }
 
