@@ -167,8 +167,7 @@ impl CommandChecker {
             ("eval", _, [inner]) if inner.starts_with("$(./run ") => {
                 self.check(inner.trim_start_matches("$(").trim_end_matches(')'))?;
             }
-            ("quorate", _, [job, rest @ ..]) if job == "cli" => cli(&self.programs.server, rest)?,
-            ("quorate", _, _) => check_with_help(&self.programs.server, rest)?,
+            ("quorate", _, _) => self.server(rest)?,
             ("quorate-operator", _, _) => check_with_help(&self.programs.operator, rest)?,
             ("kubectl", _, [plugin, rest @ ..]) if plugin == "quorate" => {
                 check_with_help(&self.programs.plugin, rest)?;
@@ -194,6 +193,13 @@ impl CommandChecker {
         self.check(&said).map(drop)
     }
 
+    fn server(&self, words: &[String]) -> Result<()> {
+        match words {
+            [job, rest @ ..] if job == "cli" => cli(&self.programs.server, rest),
+            _ => check_with_help(&self.programs.server, words),
+        }
+    }
+
     fn cargo(&self, words: &[String]) -> Result<()> {
         if !words
             .get(1)
@@ -217,13 +223,13 @@ impl CommandChecker {
             );
         }
         if cargo.job == "run" && cargo.package.is_empty() && cargo.bin.is_empty() {
-            check_with_help(&self.programs.server, &cargo.words)?;
+            self.server(&cargo.words)?;
         }
         for name in &cargo.package {
             let package = self.package(name)?;
             package.check(&cargo)?;
             match (cargo.job.as_str(), name.as_str()) {
-                ("run", "quorate-server") => check_with_help(&self.programs.server, &cargo.words)?,
+                ("run", "quorate-server") => self.server(&cargo.words)?,
                 ("run", "quorate-operator") => {
                     check_with_help(&self.programs.operator, &cargo.words)?
                 }
