@@ -67,11 +67,9 @@ pub struct Fleet {
 /// Resource usage of the servers since they started.
 #[derive(Debug, Clone)]
 pub struct Usage {
-    /// Total CPU time of all servers.
-    pub cpu_time: Duration,
     /// CPU time of each server, by id.
     pub cpu_times: BTreeMap<u8, Duration>,
-    /// The part of `cpu_time` that JIT compilers have used.
+    /// The part of the CPU time that JIT compilers have used.
     pub compiling: Duration,
     /// Total time that the servers spent in serial request processing, under their core lock. `None` if any server does
     /// not report this metric.
@@ -85,6 +83,18 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// CPU time that all servers have used since `before`.
+    #[must_use]
+    pub fn cpu_time_since(&self, before: &Self) -> Duration {
+        self.cpu_time().saturating_sub(before.cpu_time())
+    }
+
+    /// Total CPU time of all servers.
+    #[must_use]
+    pub fn cpu_time(&self) -> Duration {
+        self.cpu_times.values().sum()
+    }
+
     /// Growth of the servers' combined resident memory since `before`, in bytes.
     #[must_use]
     pub fn memory_growth(&self, before: &Self) -> f64 {
@@ -253,7 +263,6 @@ impl Fleet {
     /// Fails if a server has exited.
     pub fn usage(&mut self) -> Result<Usage> {
         let mut usage = Usage {
-            cpu_time: Duration::ZERO,
             cpu_times: BTreeMap::new(),
             compiling: Duration::ZERO,
             locked: Some(Duration::ZERO),
@@ -270,7 +279,6 @@ impl Fleet {
                 .memory()
                 .with_context(|| format!("server {id} ended"))?;
             let cpu_time = usage::process_cpu_time(process.id())?;
-            usage.cpu_time += cpu_time;
             usage.cpu_times.insert(id, cpu_time);
             usage.compiling += usage::compiler_cpu_time(process.id())?;
             usage.switches += usage::context_switches(process.id())?;

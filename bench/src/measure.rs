@@ -79,7 +79,7 @@ impl Meter {
         let machine = usage::machine_cpu_time()?.saturating_sub(self.machine);
         let time = self.began.elapsed();
         let snapshots = fleet.snapshots()?.saturating_sub(self.snapshots);
-        let processor = servers.cpu_time.saturating_sub(self.servers.cpu_time);
+        let processor = servers.cpu_time_since(&self.servers);
         let others = machine.saturating_sub(processor + benchmark);
         let cores = thread::available_parallelism()?.get() as f64;
         let replies = record.replies().max(1) as f64;

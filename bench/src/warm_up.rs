@@ -13,7 +13,8 @@ use crate::fleet::Fleet;
 
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// Number of periods in each of the two windows that are compared. Their medians ignore a snapshot or a collection.
+/// Number of periods in each of the two windows that are compared. Each window counts with its median, so
+/// that one period with a snapshot or a garbage collection does not decide.
 const WINDOW_LEN: usize = 3;
 
 /// The highest share of the compilers in the CPU time of settled servers.
@@ -82,7 +83,7 @@ fn settle(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> R
         let units = load(PERIOD)?.max(1);
         fleet.snapshots()?;
         let after = fleet.usage()?;
-        let cpu_time = after.cpu_time.saturating_sub(before.cpu_time);
+        let cpu_time = after.cpu_time_since(&before);
         periods.push(Period {
             cost: cpu_time.as_secs_f64() * 1e6 / units as f64,
             compiling_share: after

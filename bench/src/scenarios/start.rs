@@ -53,7 +53,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
             case: format!("{nodes} nodes, {} logged", options.logged),
             figures: vec![
                 (Figure::Started, time.as_secs_f64()),
-                (Figure::StartupCpu, usage.cpu_time.as_secs_f64()),
+                (Figure::StartupCpu, usage.cpu_time().as_secs_f64()),
                 (Figure::Memory, mib(largest)),
                 (Figure::PeakMemory, mib(usage.peak)),
             ],

@@ -14,7 +14,8 @@ pub(super) struct Group {
     /// code hot. `None` if the only step needs fresh servers.
     pub(super) jit_load: Option<&'static str>,
     pub(super) steps: &'static [Step],
-    /// Whether the group runs only with Quorate, because its JVMs would not fit on one small machine.
+    /// Whether the group runs only with Quorate, because its tree or its number of servers is too large for Apache on
+    /// one small machine.
     is_large: bool,
 }
 

@@ -70,7 +70,7 @@ fn cells(runs: &[&Run], figure: Figure) -> [String; 3] {
     KINDS.map(|kind| median_of(runs, kind, figure).map_or("-".into(), |value| text(figure, value)))
 }
 
-/// Formats the medians of all implementations, if any has the figure.
+/// Formats the medians of `figure` as "Apache / Quorate / baseline". `None` if no run has measured it.
 fn triple(runs: &[&Run], figure: Figure) -> Option<String> {
     let is_measured = runs.iter().any(|run| run.outcome.get(figure).is_some());
     is_measured.then(|| cells(runs, figure).join(" / "))

@@ -26,7 +26,7 @@ pub(super) fn measure(fleet: &mut Fleet, replicas: &[Replica; 2]) -> Result<Outc
     let (before, began) = (fleet.usage()?, Instant::now());
     let inserts = f64::from(load.run(time)?);
     let took = began.elapsed();
-    let cpu_time = fleet.usage()?.cpu_time.saturating_sub(before.cpu_time);
+    let cpu_time = fleet.usage()?.cpu_time_since(&before);
     load.detach()?;
     Ok(Outcome {
         case: format!("inserts of {clients} clients"),

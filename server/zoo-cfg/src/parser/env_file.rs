@@ -191,7 +191,7 @@ impl<'a> Shell<'a> {
         let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
         let directory = match path.starts_with('/') && !directory.contains(UNKNOWN) {
             true => format!("{directory}/"),
-            // Only the part behind the unknown one is kept, as in `$(dirname "$0")/conf.d`.
+            // Assume that an unknown prefix, as in `$(dirname "$0")/conf.d`, is the directory of `zoo.cfg`.
             false => {
                 let known = directory.rsplit(UNKNOWN).next().unwrap_or_default();
                 let own = self.value("ZOOCFGDIR")?;

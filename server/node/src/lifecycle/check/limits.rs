@@ -12,7 +12,7 @@ use zk_storage::{Fs, StdFs};
 use super::Report;
 use super::running::ClientPort;
 
-/// The memory of a watch whose path has a usual length.
+/// Estimated memory of one watch in bytes, for a path of typical length.
 const WATCH_BYTES: u64 = 220;
 
 /// Returns the size of the largest snapshot for which the data directory's volume has lasting room.

@@ -112,7 +112,7 @@ pub(super) async fn finish(client: &Client, parents: &[Parent]) -> Result<Vec<St
 impl Parent {
     async fn finish(&self, client: &Client, budget: &Semaphore) -> Result<Option<String>, Failure> {
         let path = &self.path;
-        // A file of an earlier release has no counters.
+        // Exports of earlier releases lack the field `counter`, so derive it from the children's sequence numbers.
         let wanted = self
             .counter
             .or(self.highest_number.map(|number| number.saturating_add(1)));
