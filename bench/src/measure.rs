@@ -162,7 +162,7 @@ pub fn measure(
         let mut record = LatencyRecorder::new(slice)?;
         generator.run(source, schedule, RunLimits::time(time), &mut record)?;
         let mut figures = meter.figures(fleet, &record)?;
-        figures.push(warm_up);
+        figures.extend(&warm_up);
         if is_latency {
             let stalled = find(&figures, Figure::FlushMax).is_some_and(|ms| ms > stall_ms);
             if stalled && discarded + 1 < ATTEMPTS_MAX {

@@ -76,8 +76,8 @@ pub struct Options {
     /// Apache until its CPU time per request has settled].
     #[arg(long, value_name = "SECONDS")]
     pub warm_up: Option<u64>,
-    /// Continue each warm-up for as long again, to check that it was long enough.
-    #[arg(long)]
+    /// Once Apache has settled, continue its warm-up for as long again, and report the change of its CPU time per request.
+    #[arg(long, conflicts_with = "warm_up")]
     pub double_warm_up: bool,
     /// Send a session's pending requests in one write. By default each request is one write, as in client libraries.
     #[arg(long)]

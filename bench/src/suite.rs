@@ -76,6 +76,8 @@ impl Suite<'_> {
             let (scenario, mut options) = step_options(self.options, group, load)?;
             // Only the scenario's warm-up counts.
             options.seconds = Some(1);
+            // A longer common warm-up would hide a row that needs more of its own.
+            options.double_warm_up = false;
             let mut turn = context(&options, &mut self.trees, group, kind, &slot);
             for outcome in scenarios::run(&mut turn, scenario).context("the warm-up of Apache")? {
                 self.progress

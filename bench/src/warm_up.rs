@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::figure::{Figure, median};
+use crate::figure::{Figure, Figures, median};
 use crate::fleet::Fleet;
 
 const PERIOD: Duration = Duration::from_secs(2);
@@ -37,18 +37,24 @@ struct Period {
     compiling_share: f64,
 }
 
-fn is_settled(periods: &[Period]) -> bool {
-    let mut windows = periods.rchunks_exact(WINDOW_LEN);
-    let (Some(last), Some(before)) = (windows.next(), windows.next()) else {
-        return false;
-    };
-    let cost = |window: &[Period]| median(&Vec::from_iter(window.iter().map(|period| period.cost)));
-    let compiling: f64 = last.iter().map(|period| period.compiling_share).sum();
-    compiling / WINDOW_LEN as f64 <= COMPILING_SHARE_MAX
-        && cost(last) >= cost(before) * (1.0 - FALL_MAX)
+/// Returns the median cost of the window that ends `skipped` windows before the last period.
+fn window_cost(periods: &[Period], skipped: usize) -> Option<f64> {
+    let window = periods.rchunks_exact(WINDOW_LEN).nth(skipped)?;
+    Some(median(&Vec::from_iter(
+        window.iter().map(|period| period.cost),
+    )))
 }
 
-/// Warms the servers up for a measurement that lasts for `time`, and returns the duration of the warm-up as a figure.
+fn is_settled(periods: &[Period]) -> bool {
+    let (Some(last), Some(before)) = (window_cost(periods, 0), window_cost(periods, 1)) else {
+        return false;
+    };
+    let last_window = periods.iter().rev().take(WINDOW_LEN);
+    let compiling: f64 = last_window.map(|period| period.compiling_share).sum();
+    compiling / WINDOW_LEN as f64 <= COMPILING_SHARE_MAX && last >= before * (1.0 - FALL_MAX)
+}
+
+/// Warms the servers up for a measurement that lasts for `time`, and returns the figures of the warm-up.
 /// `load` runs the workload for the given time, and returns the number of its completed units.
 ///
 /// # Errors
@@ -57,43 +63,53 @@ pub fn run(
     fleet: &mut Fleet,
     time: Duration,
     mut load: impl FnMut(Duration) -> Result<u64>,
-) -> Result<(Figure, f64)> {
+) -> Result<Figures> {
     let began = Instant::now();
-    match fleet.options().warm_up {
+    let mut figures = match fleet.options().warm_up {
         None if fleet.has_jit() => settle(fleet, &mut load)?,
-        fixed => drop(load(fixed.map_or(time / DIVISOR, Duration::from_secs))?),
-    }
-    if fleet.options().double_warm_up {
-        let end = Instant::now() + began.elapsed();
-        while Instant::now() < end {
-            load(PERIOD)?;
+        fixed => {
+            load(fixed.map_or(time / DIVISOR, Duration::from_secs))?;
+            Vec::new()
         }
-    }
-    Ok((Figure::WarmUp, began.elapsed().as_secs_f64()))
+    };
+    figures.push((Figure::WarmUp, began.elapsed().as_secs_f64()));
+    Ok(figures)
 }
 
-fn settle(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> Result<()> {
-    let (began, mut periods, mut before) = (Instant::now(), Vec::new(), fleet.usage()?);
+/// Runs periods until the servers have settled. With `--double-warm-up`, runs as many again, and returns the change of
+/// the cost. Both costs come from the same servers, because the speed of a virtual machine drifts between two runs.
+fn settle(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> Result<Figures> {
+    let (began, mut periods) = (Instant::now(), Vec::new());
     while !is_settled(&periods) {
         ensure!(
             began.elapsed() < SETTLE_TIMEOUT,
             "Apache has not settled in {SETTLE_TIMEOUT:?}; --warm-up sets a fixed time. The last periods: {:.2?}",
             periods.rchunks(2 * WINDOW_LEN).next().unwrap_or_default()
         );
-        let units = load(PERIOD)?.max(1);
-        fleet.snapshots()?;
-        let after = fleet.usage()?;
-        let cpu_time = after.cpu_time_since(&before);
-        periods.push(Period {
-            cost: cpu_time.as_secs_f64() * 1e6 / units as f64,
-            compiling_share: after
-                .compiling
-                .saturating_sub(before.compiling)
-                .div_duration_f64(cpu_time),
-        });
-        before = after;
+        periods.push(run_period(fleet, &mut load)?);
     }
-    Ok(())
+    let mut further = Vec::new();
+    while fleet.options().double_warm_up && further.len() < periods.len() {
+        further.push(run_period(fleet, &mut load)?);
+    }
+    let costs = window_cost(&periods, 0).zip(window_cost(&further, 0));
+    let change = costs.map(|(settled, doubled)| (doubled / settled - 1.0) * 100.0);
+    Ok(Vec::from_iter(
+        change.map(|change| (Figure::DoubledWarmUp, change)),
+    ))
+}
+
+fn run_period(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> Result<Period> {
+    let before = fleet.usage()?;
+    let units = load(PERIOD)?.max(1);
+    fleet.snapshots()?;
+    let after = fleet.usage()?;
+    let cpu_time = after.cpu_time_since(&before);
+    let compiling = after.compiling.saturating_sub(before.compiling);
+    Ok(Period {
+        cost: cpu_time.as_secs_f64() * 1e6 / units as f64,
+        compiling_share: compiling.div_duration_f64(cpu_time),
+    })
 }
 
 #[cfg(test)]

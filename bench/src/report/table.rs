@@ -20,7 +20,7 @@ const NOT_SHOWN: [Figure; 4] = [
 ];
 
 /// Metrics included in a progress line.
-const BRIEF: [Figure; 18] = [
+const BRIEF: [Figure; 19] = [
     Figure::ReadOnly,
     Figure::SessionsLost,
     Figure::Duration,
@@ -35,6 +35,7 @@ const BRIEF: [Figure; 18] = [
     Figure::ServerTime,
     Figure::LeaderTime,
     Figure::WarmUp,
+    Figure::DoubledWarmUp,
     Figure::Floor,
     Figure::Memory,
     Figure::NodeMemory,

@@ -125,7 +125,7 @@ pub(super) fn measure(
     let meter = Meter::new(fleet)?;
     let record = run(generator, recipe, RunLimits::time(time))?;
     let mut figures = meter.figures(fleet, &record)?;
-    figures.push(warm_up);
+    figures.extend(warm_up);
     Ok(Outcome {
         case,
         figures,

@@ -95,7 +95,8 @@ fn measure(turn: &mut ScenarioContext<'_>, sessions: usize) -> Result<Outcome> {
         RunLimits::requests(sessions as u64),
     )?;
     let mut figures = meter.figures(&mut fleet, &record)?;
-    figures.extend([(Figure::Recovered, record.time().as_secs_f64()), warm_up]);
+    figures.push((Figure::Recovered, record.time().as_secs_f64()));
+    figures.extend(warm_up);
 
     generator.add(&storm.survivors, 1)?;
     let mut proof = Fanout::new([shared], sessions);

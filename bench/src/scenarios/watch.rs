@@ -50,7 +50,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
             last.push(change(&mut generator, &mut record)?);
         }
         let mut figures = meter.figures(&mut fleet, &record)?;
-        figures.extend([(Figure::AllNotified, median(&last)), warm_up]);
+        figures.push((Figure::AllNotified, median(&last)));
+        figures.extend(warm_up);
         outcomes.push(Outcome {
             case: format!("{clients} watch"),
             figures,

@@ -115,8 +115,8 @@ pub(super) const GROUPS: &[Group] = &[
         step("locks", &[rate("contended locks", "", "acquisitions/s")]),
         step("inserts", &[rate("imitation of ClickHouse's inserts", "", "inserts/s")]),
         step("large", &[
-            rate("large watched nodes, 100 kB", "100000 bytes", "changes/s"),
-            rate("large watched nodes, 1 MB", "1000000 bytes", "changes/s"),
+            rate("large watched znodes, 100 kB", "100000 bytes", "changes/s"),
+            rate("large watched znodes, 1 MB", "1000000 bytes", "changes/s"),
         ]),
     ]),
     group(3, "--keeper-extensions", Some("inserts"), &[
@@ -133,8 +133,8 @@ pub(super) const GROUPS: &[Group] = &[
     ]),
     group(1, "", None, &[
         step("start", &[
-            row("start with 1M nodes", "", Figure::Started, "s"),
-            row("memory with 1M nodes", "", Figure::Memory, "MiB"),
+            row("start with 1M znodes", "", Figure::Started, "s"),
+            row("memory with 1M znodes", "", Figure::Memory, "MiB"),
         ]),
     ]),
     group(3, "", None, &[
@@ -177,19 +177,19 @@ pub(super) const GROUPS: &[Group] = &[
     ]),
     large_group(1, "--nodes 10000000", &[
         step("start", &[
-            row("10M nodes: start", "", Figure::Started, "s"),
-            row("10M nodes: memory", "", Figure::Memory, "MiB"),
+            row("10M znodes: start", "", Figure::Started, "s"),
+            row("10M znodes: memory", "", Figure::Memory, "MiB"),
         ]),
     ]),
     large_group(3, "--space 60", &[
         step("scale", &[
-            duration("10M nodes: no operation", "no operation"),
-            duration("10M nodes: snapshot on the leader", "snapshot"),
-            duration("10M nodes: an empty follower synchronizes", "synchronizes"),
-            duration("10M nodes: backup", "backup"),
-            duration("10M nodes: restore", "restore"),
-            duration("10M nodes: restart of a follower", "restart of a follower"),
-            duration("10M nodes: restart of the leader", "restart of the leader"),
+            duration("10M znodes: no operation", "no operation"),
+            duration("10M znodes: snapshot on the leader", "snapshot"),
+            duration("10M znodes: an empty follower synchronizes", "synchronizes"),
+            duration("10M znodes: backup", "backup"),
+            duration("10M znodes: restore", "restore"),
+            duration("10M znodes: restart of a follower", "restart of a follower"),
+            duration("10M znodes: restart of the leader", "restart of the leader"),
         ]),
     ]),
     large_group(3, "--space 60 --volume 125/3000 --separate-volumes", &[

@@ -126,6 +126,9 @@ fn caveats(row: &Row, runs: &[&Run]) -> Vec<String> {
     notes.extend(
         median_of(runs, Kind::Apache, Figure::WarmUp).map(|time| format!("{time:.0} s of warm-up")),
     );
+    let change = median_of(runs, Kind::Apache, Figure::DoubledWarmUp);
+    notes
+        .extend(change.map(|change| format!("doubling it changes the CPU time by {change:+.0} %")));
     let is_stalled = |run: &&&Run| run.outcome.get(Figure::Stalled) == Some(1.0);
     let stalled = runs.iter().filter(is_stalled).count();
     notes.extend((stalled > 0).then(|| format!("the disk stalled in {stalled} run(s)")));

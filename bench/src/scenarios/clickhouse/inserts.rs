@@ -28,13 +28,14 @@ pub(super) fn measure(fleet: &mut Fleet, replicas: &[Replica; 2]) -> Result<Outc
     let took = began.elapsed();
     let cpu_time = fleet.usage()?.cpu_time_since(&before);
     load.detach()?;
+    let mut figures = vec![
+        (Figure::Rate, inserts / took.as_secs_f64()),
+        (Figure::ServerTime, cpu_time.as_secs_f64() * 1e6 / inserts),
+    ];
+    figures.extend(warm_up);
     Ok(Outcome {
         case: format!("inserts of {clients} clients"),
-        figures: vec![
-            (Figure::Rate, inserts / took.as_secs_f64()),
-            (Figure::ServerTime, cpu_time.as_secs_f64() * 1e6 / inserts),
-            warm_up,
-        ],
+        figures,
         charts: Vec::new(),
     })
 }
