@@ -167,8 +167,8 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
 }
 
 /// Restores the ensemble that checks expect.
-fn as_before(bench: &CheckContext<'_>) -> Result<()> {
-    bench.apply_ready(&manifest())
+fn as_before(context: &CheckContext<'_>) -> Result<()> {
+    context.apply_ready(&manifest())
 }
 
 /// The ensemble that is tested.

@@ -57,7 +57,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// A Prometheus that monitors the ensemble under test.
 struct AlertMonitor<'a> {
-    bench: &'a CheckContext<'a>,
+    context: &'a CheckContext<'a>,
     prometheus: Prometheus,
     scale: TimeScale,
     began: Instant,
@@ -98,19 +98,19 @@ impl ExpectedAlert {
 
 impl<'a> AlertMonitor<'a> {
     /// Starts a Prometheus, and waits until it has seen every server and an operator that works.
-    fn start(bench: &'a CheckContext<'a>) -> Result<Self> {
-        let scale = match bench.is_soak {
+    fn start(context: &'a CheckContext<'a>) -> Result<Self> {
+        let scale = match context.is_soak {
             true => TimeScale::SHIPPED,
             false => TimeScale::FAST,
         };
-        let prometheus = Prometheus::start(bench.progress, bench.zke.kubectl, scale)?;
+        let prometheus = Prometheus::start(context.progress, context.zke.kubectl, scale)?;
         let watch = Self {
-            bench,
+            context,
             prometheus,
             scale,
             began: Instant::now(),
         };
-        let pods: BTreeSet<String> = bench.zke.pods()?.iter().map(pod_name).collect();
+        let pods: BTreeSet<String> = context.zke.pods()?.iter().map(pod_name).collect();
         let up = format!("up{} == 1", watch.selector());
         wait_for("every pod to be scraped", SEEN_LIMIT, || {
             let text = |error: anyhow::Error| format!("{error:#}");
@@ -132,7 +132,7 @@ impl<'a> AlertMonitor<'a> {
 
     /// The labels of what is about this ensemble, as a selector.
     fn selector(&self) -> String {
-        let (namespace, ensemble) = (self.bench.zke.namespace, self.bench.zke.name);
+        let (namespace, ensemble) = (self.context.zke.namespace, self.context.zke.name);
         format!("{{namespace=\"{namespace}\", ensemble=\"{ensemble}\"}}")
     }
 
@@ -144,8 +144,8 @@ impl<'a> AlertMonitor<'a> {
         labels: &[(&str, &str)],
     ) -> ExpectedAlert {
         let of = [
-            ("namespace", self.bench.zke.namespace),
-            ("ensemble", self.bench.zke.name),
+            ("namespace", self.context.zke.namespace),
+            ("ensemble", self.context.zke.name),
         ];
         let labels = of.iter().chain(labels);
         ExpectedAlert {
@@ -184,7 +184,7 @@ impl<'a> AlertMonitor<'a> {
             expected.title(),
             if fires { "fire" } else { "end" }
         );
-        self.bench.progress.say(format!("waiting for {what}"));
+        self.context.progress.say(format!("waiting for {what}"));
         let slack = REACTION_TIME + self.scale.interval(SAMPLING_DELAY);
         let limit = (wait + slack).saturating_sub(from.elapsed());
         wait_for(&what, limit, || {
@@ -199,18 +199,18 @@ impl<'a> AlertMonitor<'a> {
         })?;
         let took = from.elapsed();
         let done = format!("{what}: after {:.0} s", took.as_secs_f32());
-        self.bench.progress.say(done);
+        self.context.progress.say(done);
         Ok(took)
     }
 
     /// Checks that nothing else has fired for this ensemble since this began.
     fn nothing_but(&self, names: &[&str]) -> Result<()> {
-        self.only(self.bench.zke.namespace, names)
+        self.only(self.context.zke.namespace, names)
     }
 
     /// Checks that nothing at all has fired, for the operator neither.
     fn nothing_at_all(&self) -> Result<()> {
-        let namespaces = format!("|{OPERATOR_NAMESPACE}|{}", self.bench.zke.namespace);
+        let namespaces = format!("|{OPERATOR_NAMESPACE}|{}", self.context.zke.namespace);
         self.only(&namespaces, &[])
     }
 
@@ -245,11 +245,11 @@ fn shown(alerts: &[Alert]) -> String {
 }
 
 /// Ends a load when the ensemble is as wished, and sees that nothing acknowledged is lost.
-fn nothing_lost(bench: &CheckContext<'_>, load: Load) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+fn nothing_lost(context: &CheckContext<'_>, load: Load) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there, digest {digest}",
         acknowledged.len()
@@ -257,25 +257,25 @@ fn nothing_lost(bench: &CheckContext<'_>, load: Load) -> Result<String> {
 }
 
 /// The node of a pod.
-fn node(bench: &CheckContext<'_>, pod: &Value) -> Result<Node> {
+fn node(context: &CheckContext<'_>, pod: &Value) -> Result<Node> {
     let name = pod.pointer("/spec/nodeName").and_then(Value::as_str);
-    let nodes = bench.layout.nodes().into_iter();
+    let nodes = context.layout.nodes().into_iter();
     let mut of_pod = nodes.filter(|node| name == Some(&node.name));
     of_pod.next().context("a pod on no node")
 }
 
 /// Kills the server in a pod, and waits until its container runs and serves again. A pod that is deleted, even
 /// by force, has the time to transfer the leadership.
-fn kill_server(bench: &CheckContext<'_>, name: &str) -> Result<()> {
-    let before = pod(bench, name)?;
+fn kill_server(context: &CheckContext<'_>, name: &str) -> Result<()> {
+    let before = pod(context, name)?;
     let id = |pod: &Value| -> Option<String> {
         let id = pod.pointer("/status/containerStatuses/0/containerID")?;
         Some(id.as_str()?.strip_prefix("containerd://")?.to_owned())
     };
     let killed = id(&before).context("a pod without a container")?;
-    cluster::kill_container(&node(bench, &before)?, &killed)?;
+    cluster::kill_container(&node(context, &before)?, &killed)?;
     wait_for("the server to run again", READY_LIMIT, || {
-        let now = pod(bench, name).map_err(|error| error.to_string())?;
+        let now = pod(context, name).map_err(|error| error.to_string())?;
         (is_ready(&now) && id(&now).as_ref() != Some(&killed))
             .then_some(())
             .ok_or("not ready yet".to_owned())
@@ -283,8 +283,8 @@ fn kill_server(bench: &CheckContext<'_>, name: &str) -> Result<()> {
 }
 
 /// The pod of this name.
-fn pod(bench: &CheckContext<'_>, name: &str) -> Result<Value> {
-    let pods = bench.zke.pods()?.into_iter();
+fn pod(context: &CheckContext<'_>, name: &str) -> Result<Value> {
+    let pods = context.zke.pods()?.into_iter();
     let mut named = pods.filter(|pod| pod_name(pod) == name);
     named.next().with_context(|| format!("no pod {name}"))
 }

@@ -20,28 +20,28 @@ const PAUSE_MAX_MS: usize = 6000;
 const DEALT_MIN: u64 = 3;
 
 /// The API server is killed in the middle of each wish.
-pub(super) fn api_server_is_restarted(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn api_server_is_restarted(context: &CheckContext<'_>) -> Result<String> {
     let mut random = Random::new(1);
     let mut restarts = 0;
-    let figures = spec_changes::under_load(bench, "/restarted-api", || {
+    let figures = spec_changes::under_load(context, "/restarted-api", || {
         let restart = || {
             let mut pause = || Duration::from_millis(random.below(PAUSE_MAX_MS) as u64);
             // The operator is in the middle of something then, each time of something else.
             std::thread::sleep(pause());
             restarts += 1;
-            restart_api_server(bench.progress, bench.layout, pause())
+            restart_api_server(context.progress, context.layout, pause())
         };
-        spec_changes::apply_all(bench, restart, || Ok(()))
+        spec_changes::apply_all(context, restart, || Ok(()))
     })?;
     Ok(format!("{restarts} restarts of the API server, {figures}"))
 }
 
 /// Between the operators and the API server stands a proxy that answers with errors.
-pub(super) fn api_server_returns_errors(bench: &CheckContext<'_>) -> Result<String> {
-    let bad = FaultyApiProxy::start(bench.layout, 1)?;
-    reconnect_operators(bench)?;
-    let figures = spec_changes::under_load(bench, "/api-errors", || {
-        spec_changes::apply_all(bench, || Ok(()), || Ok(()))
+pub(super) fn api_server_returns_errors(context: &CheckContext<'_>) -> Result<String> {
+    let bad = FaultyApiProxy::start(context.layout, 1)?;
+    reconnect_operators(context)?;
+    let figures = spec_changes::under_load(context, "/api-errors", || {
+        spec_changes::apply_all(context, || Ok(()), || Ok(()))
     })?;
     let dealt = bad.dealt().to_string();
     ensure!(
@@ -49,13 +49,13 @@ pub(super) fn api_server_returns_errors(bench: &CheckContext<'_>) -> Result<Stri
         "too few faults to have been a test: {dealt}"
     );
     drop(bad);
-    reconnect_operators(bench)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    reconnect_operators(context)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(format!("{dealt}; {figures}"))
 }
 
 /// Connections that are open stay what they are: operators begin anew.
-fn reconnect_operators(bench: &CheckContext<'_>) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
+fn reconnect_operators(context: &CheckContext<'_>) -> Result<()> {
+    let kubectl = context.zke.kubectl;
     delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?)
 }

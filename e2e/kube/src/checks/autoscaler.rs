@@ -22,46 +22,48 @@ const CPU_REQUEST: &str = "50m";
 /// The total CPU usage of the observers in millicores, and the number of observers that it calls for.
 const STEPS: [(usize, usize); 2] = [(270, 8), (120, 6)];
 
-pub(super) fn observers_follow_cpu_usage(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(super) fn observers_follow_cpu_usage(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         return Ok("SKIPPED: the simulated metrics API could replace a real one".to_owned());
     }
-    pod_metrics::with_api(bench.zke.kubectl, || {
-        bench.named("orders").in_namespace("autoscaler", |bench| {
-            let zke = &bench.zke;
-            for object in example(bench)? {
-                zke.kubectl.apply(zke.namespace, &object)?;
-            }
-            let mut observers = wait_scaled(bench, 6)?;
-            let mut durations = Vec::new();
-            for (millicores, replicas) in STEPS {
-                let began = Instant::now();
-                pod_metrics::publish(zke, &observers, millicores)?;
-                observers = wait_scaled(bench, replicas)?;
-                let took = began.elapsed().as_secs_f32();
-                durations.push(format!(
-                    "{replicas} observers for {millicores}m in {took:.0} s"
-                ));
-            }
-            let object = zke.get()?;
-            let voters = object.pointer("/spec/voters/replicas");
-            ensure!(
-                voters == Some(&json!(3)),
-                "the voters changed to {voters:?}"
-            );
-            Ok(durations.join(", "))
-        })
+    pod_metrics::with_api(context.zke.kubectl, || {
+        context
+            .named("orders")
+            .in_namespace("autoscaler", |context| {
+                let zke = &context.zke;
+                for object in example(context)? {
+                    zke.kubectl.apply(zke.namespace, &object)?;
+                }
+                let mut observers = wait_scaled(context, 6)?;
+                let mut durations = Vec::new();
+                for (millicores, replicas) in STEPS {
+                    let began = Instant::now();
+                    pod_metrics::publish(zke, &observers, millicores)?;
+                    observers = wait_scaled(context, replicas)?;
+                    let took = began.elapsed().as_secs_f32();
+                    durations.push(format!(
+                        "{replicas} observers for {millicores}m in {took:.0} s"
+                    ));
+                }
+                let object = zke.get()?;
+                let voters = object.pointer("/spec/voters/replicas");
+                ensure!(
+                    voters == Some(&json!(3)),
+                    "the voters changed to {voters:?}"
+                );
+                Ok(durations.join(", "))
+            })
     })
 }
 
 /// Returns the example's objects with this cluster's zones, small requests, and no delay before scaling down.
-fn example(bench: &CheckContext<'_>) -> Result<[Value; 2]> {
+fn example(context: &CheckContext<'_>) -> Result<[Value; 2]> {
     let text = std::fs::read_to_string(repository_file("examples/autoscaler.yaml"))?;
     let objects: Vec<Value> = serde_saphyr::from_multiple(&text)?;
     let objects = <[Value; 2]>::try_from(objects);
     let [mut ensemble, mut autoscaler] =
         objects.map_err(|found| anyhow!("the example has {} objects", found.len()))?;
-    for (index, zone) in zones(bench)?.into_keys().enumerate() {
+    for (index, zone) in zones(context)?.into_keys().enumerate() {
         let field = format!("/spec/observers/zones/{index}/name");
         set(&mut ensemble, &field, json!(zone))?;
     }
@@ -77,10 +79,10 @@ fn example(bench: &CheckContext<'_>) -> Result<[Value; 2]> {
 }
 
 /// Waits until the autoscaler has asked for `replicas` observers and all of them serve. Returns their pods.
-fn wait_scaled(bench: &CheckContext<'_>, replicas: usize) -> Result<Vec<Value>> {
-    let zke = &bench.zke;
+fn wait_scaled(context: &CheckContext<'_>, replicas: usize) -> Result<Vec<Value>> {
+    let zke = &context.zke;
     let what = format!("the autoscaler to ask for {replicas} observers");
-    bench.progress.wait(&what, READY_LIMIT, || {
+    context.progress.wait(&what, READY_LIMIT, || {
         let object = zke.get()?;
         let wanted = object.pointer("/spec/observers/replicas");
         let wanted = wanted.context("spec.observers.replicas has no default")?;
@@ -92,7 +94,7 @@ fn wait_scaled(bench: &CheckContext<'_>, replicas: usize) -> Result<Vec<Value>> 
         let message = text_at(active, "/message");
         Ok(PollResult::Waiting(format!("{wanted}: {message}")))
     })?;
-    bench.wait_healthy(3 + replicas)?;
+    context.wait_healthy(3 + replicas)?;
     let mut pods = zke.pods()?;
     pods.retain(|pod| role(pod) == Some("observer") && !is_terminating(pod));
     Ok(pods)

@@ -39,26 +39,26 @@ const NODES: usize = 50;
 
 /// Provides a volume for backups while `work` runs.
 pub(super) fn with_volume<T>(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     work: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
-    create_volume(bench)?;
+    create_volume(context)?;
     let done = work()?;
-    let namespace = bench.zke.namespace;
+    let namespace = context.zke.namespace;
     let words = ["delete", "pvc", CLAIM, "--namespace", namespace];
-    bench.zke.kubectl.run(&words)?;
+    context.zke.kubectl.run(&words)?;
     Ok(done)
 }
 
 /// Creates the claim for backups.
-pub(super) fn create_volume(bench: &CheckContext<'_>) -> Result<()> {
+pub(super) fn create_volume(context: &CheckContext<'_>) -> Result<()> {
     let claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": { "name": CLAIM },
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
     });
-    bench.zke.kubectl.apply(bench.zke.namespace, &claim)?;
+    context.zke.kubectl.apply(context.zke.namespace, &claim)?;
     Ok(())
 }
 
@@ -68,51 +68,54 @@ pub(super) fn on_volume(path: &str) -> Value {
 }
 
 /// Deletes an ensemble with all volumes and has it back, with one voter and with three.
-pub(super) fn ensembles_come_back(bench: &CheckContext<'_>) -> Result<String> {
-    with_volume(bench, || {
-        let three = comes_back(bench, 3, &on_volume("of/three"))?;
-        let one = comes_back(bench, 1, &on_volume("one"))?;
+pub(super) fn ensembles_come_back(context: &CheckContext<'_>) -> Result<String> {
+    with_volume(context, || {
+        let three = comes_back(context, 3, &on_volume("of/three"))?;
+        let one = comes_back(context, 1, &on_volume("one"))?;
         Ok(format!("{three}\n      {one}"))
     })
 }
 
 /// Wrong credentials of a backup and of a restore.
-pub(super) fn wrong_credentials_are_named(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<String> {
     // The checks run on this node.
-    let store = RefusingStore::start(bench.layout.node(1)?.address().parse()?)?;
-    let place = in_bucket(bench, "wrong", &store.credentials())?;
-    let before = uids(&bench.zke.pods()?);
+    let store = RefusingStore::start(context.layout.node(1)?.address().parse()?)?;
+    let place = in_bucket(context, "wrong", &store.credentials())?;
+    let before = uids(&context.zke.pods()?);
     let mut backed_up = manifest();
     set(&mut backed_up, "/spec/backup", place.clone())?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &backed_up)?;
-    let backup = format!("{}-backup-0", bench.zke.name);
-    let began = runs(bench, &backup, "/status/containerStatuses")?;
+    context
+        .zke
+        .kubectl
+        .apply(context.zke.namespace, &backed_up)?;
+    let backup = format!("{}-backup-0", context.zke.name);
+    let began = runs(context, &backup, "/status/containerStatuses")?;
     let said = ExpectedCondition {
         kind: "BackupHealthy",
         reason: "BackupFailed",
         words: &["s3://backups/wrong"],
     };
-    let of_backup = wait_said(&bench.zke, &said, SAID_LIMIT, began)?;
-    let object = bench.zke.get()?;
+    let of_backup = wait_said(&context.zke, &said, SAID_LIMIT, began)?;
+    let object = context.zke.get()?;
     let degraded = condition(&object, "Degraded").and_then(|c| c.get("status"));
     ensure!(
         degraded == Some(&json!("False")),
         "Degraded is {degraded:?}"
     );
-    let after = uids(&bench.zke.pods()?);
+    let after = uids(&context.zke.pods()?);
     ensure!(
         before.is_subset(&after),
         "a voter was restarted for a backup"
     );
-    super::as_before(bench)?;
+    super::as_before(context)?;
 
     let restored = Zke {
         name: "wrong",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     begin(&restored, 1, &place)?;
     let first = format!("{}-voter-0", restored.name);
-    let began = runs(bench, &first, "/status/initContainerStatuses")?;
+    let began = runs(context, &first, "/status/initContainerStatuses")?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "RestoreFailed",
@@ -124,12 +127,12 @@ pub(super) fn wrong_credentials_are_named(bench: &CheckContext<'_>) -> Result<St
 }
 
 /// The spec of a backup in a folder of this store.
-pub(super) fn in_s3(bench: &CheckContext<'_>, folder: &str, store: &S3) -> Result<Value> {
-    in_bucket(bench, folder, &store.credentials())
+pub(super) fn in_s3(context: &CheckContext<'_>, folder: &str, store: &S3) -> Result<Value> {
+    in_bucket(context, folder, &store.credentials())
 }
 
 /// Creates a Secret with the credentials, and returns the spec of a backup with it.
-fn in_bucket(bench: &CheckContext<'_>, folder: &str, credentials: &Value) -> Result<Value> {
+fn in_bucket(context: &CheckContext<'_>, folder: &str, credentials: &Value) -> Result<Value> {
     let name = format!("{folder}-quorate-backup");
     let secret = json!({
         "apiVersion": "v1",
@@ -137,14 +140,17 @@ fn in_bucket(bench: &CheckContext<'_>, folder: &str, credentials: &Value) -> Res
         "metadata": { "name": name },
         "stringData": credentials,
     });
-    bench.zke.kubectl.apply(bench.zke.namespace, &secret)?;
+    context.zke.kubectl.apply(context.zke.namespace, &secret)?;
     Ok(json!({ "url": format!("s3://{BUCKET}/{folder}"), "credentialsSecretName": name }))
 }
 
 /// Waits until a container of a pod has been started, and gives the moment.
-fn runs(bench: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
+fn runs(context: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
     wait_for(&format!("the containers of {pod}"), RUNS_LIMIT, || {
-        let found = bench.zke.kubectl.get(bench.zke.namespace, &["pod", pod]);
+        let found = context
+            .zke
+            .kubectl
+            .get(context.zke.namespace, &["pod", pod]);
         let found = found.map_err(|error| error.to_string())?;
         let containers = found.pointer(containers).and_then(Value::as_array);
         let started = |container: &Value| {
@@ -160,15 +166,15 @@ fn runs(bench: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant
 
 /// An ensemble with a backup in this place is lost, and a new one of the same name begins with it and
 /// continues it.
-pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -> Result<String> {
+pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value) -> Result<String> {
     let zke = Zke {
         name: "lost",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let mut lost = with_name(&zke, voters)?;
     set(&mut lost, "/spec/backup", place.clone())?;
     zke.kubectl.apply(zke.namespace, &lost)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let before = write(&zke)?;
     let written = admin::status(connect::pod(
         zke.pods()?.last().context("no pods")?,
@@ -176,10 +182,10 @@ pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -
     )?)?;
     let began = Instant::now();
     wait_for("a backup", UPLOADED_LIMIT, || {
-        plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
+        plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
     })?;
     let uploaded = began.elapsed();
-    let drilled = run_drill(bench, zke.name, [written.zxid_applied])?;
+    let drilled = run_drill(context, zke.name, [written.zxid_applied])?;
     delete(&zke)?;
 
     let began = Instant::now();
@@ -191,7 +197,7 @@ pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -
         json!({ "fromBackup": place }),
     )?;
     zke.kubectl.apply(zke.namespace, &restoring)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let restored = began.elapsed();
     let after = read(&zke)?;
     tree::check_equal(&before, &after)?;
@@ -206,9 +212,9 @@ pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -
     };
     is_backed_up()?;
     zke.kubectl.apply(zke.namespace, &lost)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for("a backup without bootstrap", UPLOADED_LIMIT, || {
-        plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
+        plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
     })?;
     is_backed_up()?;
     delete(&zke)?;

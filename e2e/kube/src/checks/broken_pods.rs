@@ -33,7 +33,7 @@ pub(super) struct ExpectedCondition {
 }
 
 /// Breaks pods in five ways.
-pub(super) fn named_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> {
     let mut reported = Vec::new();
     for (field, value, said) in [
         (
@@ -67,23 +67,23 @@ pub(super) fn named_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> {
     ] {
         let mut broken = manifest();
         set(&mut broken, field, value)?;
-        let before = uids(&bench.zke.pods()?);
-        bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
+        let before = uids(&context.zke.pods()?);
+        context.zke.kubectl.apply(context.zke.namespace, &broken)?;
         let applied = Instant::now();
-        let began = new_pod_exists(bench, &before)?;
+        let began = new_pod_exists(context, &before)?;
         let left = SAID_LIMIT.saturating_sub(applied.elapsed());
-        reported.push(wait_said(&bench.zke, &said, left, began)?);
-        as_before(bench)?;
+        reported.push(wait_said(&context.zke, &said, left, began)?);
+        as_before(context)?;
     }
-    reported.push(a_secret_is_missing(bench)?);
-    reported.push(two_voters_share_a_zone(bench)?);
+    reported.push(a_secret_is_missing(context)?);
+    reported.push(two_voters_share_a_zone(context)?);
     Ok(reported.join("\n      "))
 }
 
 /// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
-fn new_pod_exists(bench: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
+fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
     wait_for("a new pod", SAID_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let is_new = !uids(&pods).is_subset(before);
         is_new.then(Instant::now).ok_or("the same pods".to_owned())
     })
@@ -91,14 +91,14 @@ fn new_pod_exists(bench: &CheckContext<'_>, before: &BTreeSet<String>) -> Result
 
 /// A voter that follows and is never ready: it does not stay so when what made it so is taken back, and no other one
 /// is restarted.
-pub(super) fn never_ready_is_healed(bench: &CheckContext<'_>) -> Result<String> {
-    let before = uids(&bench.zke.pods()?);
+pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String> {
+    let before = uids(&context.zke.pods()?);
     let probe = "/spec/template/spec/containers/0/readinessProbe/httpGet/path";
     let nowhere = json!([{ "op": "replace", "path": probe, "value": "/nowhere" }]);
     let back = json!([{ "op": "replace", "path": probe, "value": "/readyz" }]);
-    let victim = break_one(bench, &nowhere)?;
+    let victim = break_one(context, &nowhere)?;
     wait_for("a voter that serves and is not ready", SAID_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let members = object.pointer("/status/members").and_then(Value::as_array);
         let mut members = members.into_iter().flatten();
         let serves = members.any(|member| {
@@ -109,10 +109,10 @@ pub(super) fn never_ready_is_healed(bench: &CheckContext<'_>) -> Result<String> 
         let found = serves && ready == Some(&json!("False"));
         found.then_some(()).ok_or_else(|| format!("{ready:?}"))
     })?;
-    patch_set(bench, &back)?;
+    patch_set(context, &back)?;
     let began = Instant::now();
-    as_before(bench)?;
-    same_but_one(bench, &before)?;
+    as_before(context)?;
+    same_but_one(context, &before)?;
     Ok(format!(
         "{victim} was restarted alone, well after {}",
         seconds(began)
@@ -120,9 +120,9 @@ pub(super) fn never_ready_is_healed(bench: &CheckContext<'_>) -> Result<String> 
 }
 
 /// A container that stands before the server's in the list ends again and again: the server is not taken for it.
-pub(super) fn container_before_the_server(bench: &CheckContext<'_>) -> Result<String> {
-    let before = uids(&bench.zke.pods()?);
-    let pods = bench.zke.pods()?;
+pub(super) fn container_before_the_server(context: &CheckContext<'_>) -> Result<String> {
+    let before = uids(&context.zke.pods()?);
+    let pods = context.zke.pods()?;
     let image = pods
         .first()
         .and_then(|pod| pod.pointer("/spec/containers/0/image"));
@@ -138,25 +138,25 @@ pub(super) fn container_before_the_server(bench: &CheckContext<'_>) -> Result<St
     let first = "/spec/template/spec/containers/0";
     let add = json!([{ "op": "add", "path": first, "value": beside }]);
     let began = Instant::now();
-    let victim = break_one(bench, &add)?;
+    let victim = break_one(context, &add)?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerCrashing",
         words: &["container beside"],
     };
-    let reported = wait_said(&bench.zke, &said, SAID_LIMIT * 2, began)?;
-    patch_set(bench, &json!([{ "op": "remove", "path": first }]))?;
-    as_before(bench)?;
-    same_but_one(bench, &before)?;
+    let reported = wait_said(&context.zke, &said, SAID_LIMIT * 2, began)?;
+    patch_set(context, &json!([{ "op": "remove", "path": first }]))?;
+    as_before(context)?;
+    same_but_one(context, &before)?;
     Ok(format!("{victim}: {reported}"))
 }
 
 /// Two of three voters of an ensemble of its own lose their volumes at once.
-pub(super) fn lost_data_is_named(bench: &CheckContext<'_>) -> Result<String> {
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+pub(super) fn lost_data_is_named(context: &CheckContext<'_>) -> Result<String> {
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let zke = Zke {
         name: "wiped",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let mut ensemble = manifest();
     set(&mut ensemble, "/metadata/name", json!(zke.name))?;
@@ -166,7 +166,7 @@ pub(super) fn lost_data_is_named(bench: &CheckContext<'_>) -> Result<String> {
         json!({ "whenDeleted": "Delete" }),
     )?;
     kubectl.apply(namespace, &ensemble)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let began = Instant::now();
     let lost = [0, 1].map(|number| format!("{}-voter-{number}", zke.name));
     lose(&zke, &lost)?;
@@ -186,59 +186,59 @@ pub(super) fn lost_data_is_named(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// A container that asks for a Secret that is not there.
-fn a_secret_is_missing(bench: &CheckContext<'_>) -> Result<String> {
-    let before = uids(&bench.zke.pods()?);
+fn a_secret_is_missing(context: &CheckContext<'_>) -> Result<String> {
+    let before = uids(&context.zke.pods()?);
     let field = "/spec/template/spec/containers/0/envFrom";
     let asks = json!([{ "secretRef": { "name": "nowhere" } }]);
     let add = json!([{ "op": "add", "path": field, "value": asks }]);
     let began = Instant::now();
-    break_one(bench, &add)?;
+    break_one(context, &add)?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerNotCreated",
         words: &["e2e-voter-", "CreateContainerConfigError", "nowhere"],
     };
-    let reported = wait_said(&bench.zke, &said, SAID_LIMIT, began)?;
-    patch_set(bench, &json!([{ "op": "remove", "path": field }]))?;
-    as_before(bench)?;
-    same_but_one(bench, &before)?;
+    let reported = wait_said(&context.zke, &said, SAID_LIMIT, began)?;
+    patch_set(context, &json!([{ "op": "remove", "path": field }]))?;
+    as_before(context)?;
+    same_but_one(context, &before)?;
     Ok(reported)
 }
 
 /// A voter has to leave its zone with an empty volume, and comes back by what the condition says.
-fn two_voters_share_a_zone(bench: &CheckContext<'_>) -> Result<String> {
-    let (victim, node) = follower(bench)?;
-    bench.zke.kubectl.run(&["cordon", &node])?;
+fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
+    let (victim, node) = follower(context)?;
+    context.zke.kubectl.run(&["cordon", &node])?;
     let said = ExpectedCondition {
         kind: "ZoneFaultTolerant",
         reason: "ZoneHoldsQuorum",
         words: &["e2e-voter-", "kubectl delete pod"],
     };
     let began = Instant::now();
-    let reported = move_away(bench, &victim)
-        .and_then(|()| wait_said(&bench.zke, &said, REPLACED_LIMIT, began));
-    bench.zke.kubectl.run(&["uncordon", &node])?;
+    let reported = move_away(context, &victim)
+        .and_then(|()| wait_said(&context.zke, &said, REPLACED_LIMIT, began));
+    context.zke.kubectl.run(&["uncordon", &node])?;
     let reported = reported?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    move_away(bench, &victim)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let pods = bench.zke.pods()?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    move_away(context, &victim)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let pods = context.zke.pods()?;
     let nodes = pods.iter().filter_map(|pod| pod.pointer("/spec/nodeName"));
     let nodes: BTreeSet<&str> = nodes.filter_map(Value::as_str).collect();
     ensure!(
         nodes.len() == 3,
         "after the remedy the voters are on {nodes:?}"
     );
-    let object = bench.zke.get()?;
+    let object = context.zke.get()?;
     let spread = condition(&object, "ZoneFaultTolerant").and_then(|c| c.get("status"));
     ensure!(spread == Some(&json!("True")), "{ZONE}: {spread:?}");
     Ok(reported)
 }
 
 /// Deletes the volume of a voter, and the voter, and waits for another pod in its place.
-fn move_away(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
+fn move_away(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     let claim = format!("data-{victim}");
-    let namespace = bench.zke.namespace;
+    let namespace = context.zke.namespace;
     let words = [
         "delete",
         "pvc",
@@ -247,19 +247,19 @@ fn move_away(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
         namespace,
         "--wait=false",
     ];
-    bench.zke.kubectl.run(&words)?;
-    recreate_pod(bench, victim)
+    context.zke.kubectl.run(&words)?;
+    recreate_pod(context, victim)
 }
 
 /// Deletes a pod, and waits until there is another one of its name.
-fn recreate_pod(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
-    let before = uids(&bench.zke.pods()?);
-    bench
+fn recreate_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
+    let before = uids(&context.zke.pods()?);
+    context
         .zke
         .kubectl
-        .delete_pods(bench.zke.namespace, &[victim])?;
+        .delete_pods(context.zke.namespace, &[victim])?;
     wait_for("another pod in its place", REPLACED_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let mut pods = pods.iter().filter(|pod| pod_name(pod) == victim);
         let anew = pods.any(|pod| uid(pod).is_some_and(|uid| !before.contains(uid)));
         anew.then_some(())
@@ -268,36 +268,39 @@ fn recreate_pod(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
 }
 
 /// Suspends the operator, changes the template of the voters by hand, and lets a follower come back from that.
-fn break_one(bench: &CheckContext<'_>, patch: &Value) -> Result<String> {
+fn break_one(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
     let mut suspended = manifest();
     set(&mut suspended, "/spec/suspend", json!(true))?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &suspended)?;
+    context
+        .zke
+        .kubectl
+        .apply(context.zke.namespace, &suspended)?;
     let said = ExpectedCondition {
         kind: "Ready",
         reason: "Suspended",
         words: &["spec.suspend"],
     };
-    wait_said(&bench.zke, &said, SAID_LIMIT, Instant::now())?;
-    patch_set(bench, patch)?;
-    let (victim, _) = follower(bench)?;
-    recreate_pod(bench, &victim)?;
+    wait_said(&context.zke, &said, SAID_LIMIT, Instant::now())?;
+    patch_set(context, patch)?;
+    let (victim, _) = follower(context)?;
+    recreate_pod(context, &victim)?;
     Ok(victim)
 }
 
 /// Changes the StatefulSet of the voters.
-fn patch_set(bench: &CheckContext<'_>, patch: &Value) -> Result<()> {
-    let name = format!("{}-voter", bench.zke.name);
-    let (namespace, patch) = (bench.zke.namespace, patch.to_string());
+fn patch_set(context: &CheckContext<'_>, patch: &Value) -> Result<()> {
+    let name = format!("{}-voter", context.zke.name);
+    let (namespace, patch) = (context.zke.namespace, patch.to_string());
     let words = ["patch", "statefulset", &name, "--namespace", namespace];
     let what = ["--type", "json", "--patch", &patch];
-    bench.zke.kubectl.run(&[&words[..], &what[..]].concat())?;
+    context.zke.kubectl.run(&[&words[..], &what[..]].concat())?;
     Ok(())
 }
 
 /// A voter that does not lead, and its node.
-fn follower(bench: &CheckContext<'_>) -> Result<(String, String)> {
-    let leader = bench.zke.leader_pod()?;
-    let pods = bench.zke.pods()?;
+fn follower(context: &CheckContext<'_>) -> Result<(String, String)> {
+    let leader = context.zke.leader_pod()?;
+    let pods = context.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) != leader);
     let pod = pod.context("no pod but the leader's")?;
     let node = pod.pointer("/spec/nodeName").and_then(Value::as_str);
@@ -337,8 +340,8 @@ pub(super) fn wait_said(
 }
 
 /// Only one pod is another one than before.
-fn same_but_one(bench: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
-    let after = uids(&bench.zke.pods()?);
+fn same_but_one(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
+    let after = uids(&context.zke.pods()?);
     let kept = after.intersection(before).count();
     ensure!(
         kept + 1 == before.len(),

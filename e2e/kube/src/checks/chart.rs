@@ -23,8 +23,8 @@ const RELEASE: &str = "by-chart";
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
 /// One voter is enough to see the chart work.
-pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn ensemble_by_helm(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
     let chart = repository_file("charts/quorate-ensemble");
     let install = |release: &str, more: &[&str]| {
@@ -48,7 +48,7 @@ pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
         namespace: NAMESPACE,
         name: RELEASE,
     };
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let pod = kubectl.get(NAMESPACE, &["pod", &zke.leader_pod()?])?;
     let class = pod.pointer("/status/qosClass").and_then(Value::as_str);
     ensure!(class == Some("Burstable"), "the QoS class is {class:?}");
@@ -72,7 +72,7 @@ pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
     let volumes = volumes.context("a list of volumes")?.len();
     ensure!(volumes == 1, "{volumes} volumes are there");
     install("renamed", &["--set", &format!("name={RELEASE}")])?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let (kept, _) = connect::client(zke.client_address()?)?.get("/kept", false)?;
     ensure!(kept.as_deref() == Some(b"data"), "/kept has {kept:?}");
     kubectl.run(&["delete", "namespace", NAMESPACE])?;

@@ -18,18 +18,18 @@ use crate::repository_file;
 const COMMITS_MAX: &str = "200";
 
 /// The images of both versions are those that are on the cluster: what differs is all that Helm writes.
-pub(super) fn chart_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+pub(super) fn chart_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let place = TempDir::new()?;
     let images = place.path().join("images.json");
     std::fs::write(&images, values(kubectl)?.to_string())?;
     let (version, before) = chart_before(place.path())?;
-    let instances = bench.zke.instances()?;
-    let figures = under_load(bench, "/releases", || {
+    let instances = context.zke.instances()?;
+    let figures = under_load(context, "/releases", || {
         remove(kubectl)?;
         again(kubectl, &before, &images, &json!({}))?;
-        bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+        context.zke.wait_ready(context.progress, READY_LIMIT)?;
         let present = repository_file(CHART);
         upgrade(kubectl, &present)?;
         test(kubectl)?;
@@ -39,9 +39,9 @@ pub(super) fn chart_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
         remove(kubectl)?;
         again(kubectl, &present, &images, &json!({}))?;
         test(kubectl)?;
-        bench.zke.wait_ready(bench.progress, READY_LIMIT)
+        context.zke.wait_ready(context.progress, READY_LIMIT)
     })?;
-    let now = bench.zke.instances()?;
+    let now = context.zke.instances()?;
     ensure!(
         now == instances,
         "servers were restarted: {instances:?}, {now:?}"

@@ -35,8 +35,8 @@ impl CheckContext<'_> {
 }
 
 /// kazoo, Apache's Java client and the crate zookeeper-client.
-pub(super) fn work_through_the_service(bench: &CheckContext<'_>) -> Result<String> {
-    let connect = bench.service()?.to_string();
+pub(super) fn work_through_the_service(context: &CheckContext<'_>) -> Result<String> {
+    let connect = context.service()?.to_string();
     let own = env::current_exe()?;
     let beside = own.parent().context("this program is in no directory")?;
     let outcomes = programs::run_all(beside, &connect)?;
@@ -45,8 +45,8 @@ pub(super) fn work_through_the_service(bench: &CheckContext<'_>) -> Result<Strin
 }
 
 /// What was written through the Service is read from each pod, and the digests are equal.
-pub(super) fn same_data_on_every_pod(bench: &CheckContext<'_>) -> Result<String> {
-    let mut client = connect::client(bench.service()?)?;
+pub(super) fn same_data_on_every_pod(context: &CheckContext<'_>) -> Result<String> {
+    let mut client = connect::client(context.service()?)?;
     match client.create("/level", b"", flags::PERSISTENT) {
         Ok(_) => {}
         Err(error) if error.code() == Some(NODE_EXISTS) => {}
@@ -56,7 +56,7 @@ pub(super) fn same_data_on_every_pod(bench: &CheckContext<'_>) -> Result<String>
         client.create(&format!("/level/{number}"), b"data", flags::PERSISTENT)?;
     }
     client.close()?;
-    let pods = bench.pods()?;
+    let pods = context.pods()?;
     let mut trees = Vec::new();
     for (name, address, _) in &pods {
         trees.push((
@@ -70,7 +70,7 @@ pub(super) fn same_data_on_every_pod(bench: &CheckContext<'_>) -> Result<String>
     for (name, other) in others {
         tree::check_equal(first, other).with_context(|| format!("on {name}"))?;
     }
-    let digest = equal_digests(bench)?;
+    let digest = equal_digests(context)?;
     Ok(format!(
         "{} nodes on {} pods, digest {digest}",
         first.len(),
@@ -79,8 +79,8 @@ pub(super) fn same_data_on_every_pod(bench: &CheckContext<'_>) -> Result<String>
 }
 
 /// Waits until all pods are at the same zxid, and gives the digest that all have there.
-pub(super) fn equal_digests(bench: &CheckContext<'_>) -> Result<String> {
-    equal_digests_of(&bench.pods()?)
+pub(super) fn equal_digests(context: &CheckContext<'_>) -> Result<String> {
+    equal_digests_of(&context.pods()?)
 }
 
 /// The same for pods as [`CheckContext::pods`] lists them.

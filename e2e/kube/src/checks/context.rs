@@ -32,9 +32,9 @@ impl CheckContext<'_> {
             namespace,
             ..self.zke.clone()
         };
-        let bench = CheckContext { zke, ..*self };
-        let outcome = work(&bench).map_err(|error| {
-            let events = plugin(&bench, &["events", bench.zke.name]);
+        let context = CheckContext { zke, ..*self };
+        let outcome = work(&context).map_err(|error| {
+            let events = plugin(&context, &["events", context.zke.name]);
             anyhow!("{error:#}\n{}", events.unwrap_or_else(|e| e.to_string()))
         });
         self.zke.kubectl.run(&deletion)?;

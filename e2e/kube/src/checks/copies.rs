@@ -18,10 +18,10 @@ use crate::zke::{Zke, pod_name, uid};
 const OWNED: &str = "secrets,configmaps,services,poddisruptionbudgets,statefulsets";
 
 /// Recreates all objects over the kept volumes. The ensemble keeps its identity, CA and sessions, and follows its spec.
-pub(super) fn namespace_is_restored(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("restored", |bench| {
-        let zke = &bench.zke;
-        create(bench)?;
+pub(super) fn namespace_is_restored(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("restored", |context| {
+        let zke = &context.zke;
+        create(context)?;
         let identity = || {
             let ca = zke
                 .kubectl
@@ -35,11 +35,11 @@ pub(super) fn namespace_is_restored(bench: &CheckContext<'_>) -> Result<String> 
         with_lock(zke, |holder| {
             let (children, parent) = (zke.objects(&format!("pods,{OWNED}"))?, zke.get()?);
             zke.run(&["delete", "zke", zke.name, "--cascade=foreground"])?;
-            bench.wait_objects(&format!("pods,{OWNED}"), <[Value]>::is_empty)?;
+            context.wait_objects(&format!("pods,{OWNED}"), <[Value]>::is_empty)?;
             restore(zke, &children)?;
             holder.wait_for_write()?;
             restore(zke, &[parent])?;
-            bench.wait_healthy(3)?;
+            context.wait_healthy(3)?;
             ensure!(identity()? == before, "the ensemble id or the CA changed");
             let owner = uid(&zke.get()?).map(Value::from);
             for object in zke.objects(OWNED)? {
@@ -52,26 +52,26 @@ pub(super) fn namespace_is_restored(bench: &CheckContext<'_>) -> Result<String> 
             }
             // The restore tool has become a field manager of this label.
             zke.patch(&json!({ "voters": { "template": null } }))?;
-            bench.wait_objects("pods", |pods| {
+            context.wait_objects("pods", |pods| {
                 pods.iter()
                     .all(|pod| pod.pointer("/metadata/labels/team").is_none())
             })?;
-            bench.wait_healthy(3)
+            context.wait_healthy(3)
         })
     })
 }
 
 /// Copies a running ensemble into another namespace. After a restart of both, neither has the other's writes.
-pub(super) fn copy_becomes_a_clone(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(super) fn copy_becomes_a_clone(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         return Ok(
             "SKIPPED: only the volumes of the harness's own cluster can be copied".to_owned(),
         );
     }
-    bench.in_namespace("original", |original| {
+    context.in_namespace("original", |original| {
         create(original)?;
         write(&original.zke, "before")?;
-        bench.in_namespace("copy", |copy| {
+        context.in_namespace("copy", |copy| {
             copy_volumes(&original.zke, &copy.zke)?;
             with_lock(&original.zke, |_| clone(original, copy))
         })
@@ -129,7 +129,7 @@ fn clone(original: &CheckContext<'_>, copy: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-fn create(bench: &CheckContext<'_>) -> Result<()> {
+fn create(context: &CheckContext<'_>) -> Result<()> {
     let mut manifest = manifest();
     set(
         &mut manifest,
@@ -141,7 +141,7 @@ fn create(bench: &CheckContext<'_>) -> Result<()> {
         "/spec/voters/template",
         json!({ "labels": { "team": "shop" } }),
     )?;
-    bench.apply_ready(&manifest)
+    context.apply_ready(&manifest)
 }
 
 fn write(zke: &Zke<'_>, node: &str) -> Result<()> {

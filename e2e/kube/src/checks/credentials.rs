@@ -34,21 +34,21 @@ const STATUS_LIMIT: Duration = Duration::from_secs(5);
 const KEY_LEN: usize = 32;
 
 /// Writes another key beside the one that there is, and waits until the servers have what follows from it.
-pub(super) fn operators_key_is_rotated(bench: &CheckContext<'_>) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let instances = bench.zke.instances()?;
-    let before = setting(bench, "quorate.operatorDigest")?;
-    let load = Load::start(bench.service()?, "/credentials", WRITERS)?;
+pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let instances = context.zke.instances()?;
+    let before = setting(context, "quorate.operatorDigest")?;
+    let load = Load::start(context.service()?, "/credentials", WRITERS)?;
     let began = Instant::now();
-    rotate(bench.zke.kubectl)?;
+    rotate(context.zke.kubectl)?;
     wait_for("another digest in zoo.cfg", NOTICED_LIMIT, || {
-        let digest = setting(bench, "quorate.operatorDigest");
+        let digest = setting(context, "quorate.operatorDigest");
         let digest = digest.map_err(|error| format!("{error:#}"))?;
         let changed = digest != before;
         changed.then_some(()).ok_or("the old one".to_owned())
     })?;
-    let wanted = setting(bench, "quorate.settings.revision")?;
-    let pods = bench.zke.pods()?;
+    let wanted = setting(context, "quorate.settings.revision")?;
+    let pods = context.zke.pods()?;
     for pod in &pods {
         let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("{} to know the new password", pod_name(pod));
@@ -60,15 +60,15 @@ pub(super) fn operators_key_is_rotated(bench: &CheckContext<'_>) -> Result<Strin
         })?;
     }
     let took = began.elapsed();
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     ensure!(
-        bench.zke.instances()? == instances,
+        context.zke.instances()? == instances,
         "a server was restarted"
     );
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(bench, &acknowledged)?;
-    let digest = equal_digests(bench)?;
+    check_all_there(context, &acknowledged)?;
+    let digest = equal_digests(context)?;
     ensure!(
         gap <= GAP_LIMIT,
         "no write succeeded for {:.1} s",
@@ -112,12 +112,12 @@ fn rotate(kubectl: &Kubectl) -> Result<()> {
 }
 
 /// What the `zoo.cfg` of the ensemble has for a key.
-fn setting(bench: &CheckContext<'_>, key: &str) -> Result<String> {
-    let name = format!("{}-config", bench.zke.name);
-    let config = bench
+fn setting(context: &CheckContext<'_>, key: &str) -> Result<String> {
+    let name = format!("{}-config", context.zke.name);
+    let config = context
         .zke
         .kubectl
-        .get(bench.zke.namespace, &["configmap", &name])?;
+        .get(context.zke.namespace, &["configmap", &name])?;
     let text = config.get("data").and_then(|data| data.get("zoo.cfg"));
     let mut lines = text.and_then(Value::as_str).unwrap_or_default().lines();
     let value = lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='));

@@ -34,28 +34,28 @@ const GONE_LIMIT: Duration = Duration::from_secs(60);
 const FINALIZER: &str = "quorate.dev/e2e";
 
 /// Writes, and gives what was acknowledged.
-fn write(bench: &CheckContext<'_>, base: &str) -> Result<BTreeMap<String, Vec<u8>>> {
-    let load = Load::start(bench.service()?, base, WRITERS)?;
+fn write(context: &CheckContext<'_>, base: &str) -> Result<BTreeMap<String, Vec<u8>>> {
+    let load = Load::start(context.service()?, base, WRITERS)?;
     load.wait_more(WARM, WARM_LIMIT)?;
     load.finish()
 }
 
 /// The same manifest is applied right after the deletion, while Kubernetes still deletes what was there.
-pub(super) fn recreated_ensemble_has_its_data(bench: &CheckContext<'_>) -> Result<String> {
-    let acknowledged = write(bench, "/recreated")?;
-    let before = bench.zke.get()?;
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+pub(super) fn recreated_ensemble_has_its_data(context: &CheckContext<'_>) -> Result<String> {
+    let acknowledged = write(context, "/recreated")?;
+    let before = context.zke.get()?;
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let began = Instant::now();
-    kubectl.run(&["delete", "zke", bench.zke.name, "--namespace", namespace])?;
-    as_before(bench)?;
+    kubectl.run(&["delete", "zke", context.zke.name, "--namespace", namespace])?;
+    as_before(context)?;
     let took = began.elapsed();
-    let after = bench.zke.get()?;
+    let after = context.zke.get()?;
     ensure!(uid(&before) != uid(&after), "it is the same object");
     let id = |object: &Value| object.pointer("/status/ensembleId").cloned();
     ensure!(id(&before) == id(&after), "it has another ensemble id");
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
-    write(bench, "/recreated-after")?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
+    write(context, "/recreated-after")?;
     Ok(format!(
         "ready again after {:.0} s, {} acknowledged writes, all there, digest {digest}",
         took.as_secs_f32(),
@@ -65,40 +65,40 @@ pub(super) fn recreated_ensemble_has_its_data(bench: &CheckContext<'_>) -> Resul
 
 /// All but one voter lose their volumes. The plugin recovers from that one, after the operator has refused to recover
 /// from what nobody saw.
-pub(super) fn continues_from_one_voter(bench: &CheckContext<'_>) -> Result<String> {
-    let acknowledged = write(bench, "/left")?;
-    equal_digests(bench)?;
-    let pods: Vec<String> = bench.zke.pods()?.iter().map(pod_name).collect();
+pub(super) fn continues_from_one_voter(context: &CheckContext<'_>) -> Result<String> {
+    let acknowledged = write(context, "/left")?;
+    equal_digests(context)?;
+    let pods: Vec<String> = context.zke.pods()?.iter().map(pod_name).collect();
     let (survivor, lost) = pods.split_last().context("a voter")?;
-    lose(&bench.zke, lost)?;
+    lose(&context.zke, lost)?;
     wait_for("the loss to be reported", LOST_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let found = condition(&object, "QuorumAvailable").and_then(|c| c.get("reason"));
         (found == Some(&Value::from("QuorumDataLost")))
             .then_some(())
             .ok_or(format!("{found:?}"))
     })?;
-    let name = bench.zke.name;
+    let name = context.zke.name;
     let recover = |zxid: &str| {
         let words = ["recover", name, "--yes", "--from", survivor, "--zxid", zxid];
-        plugin(bench, &words)
+        plugin(context, &words)
     };
     let unseen = recover("0x1")
         .err()
         .context("it recovers from what nobody saw")?;
     ensure!(format!("{unseen:#}").contains("not 0x1"), "{unseen:#}");
     let began = Instant::now();
-    let said = recover(&last_zxid(bench, survivor)?)?;
+    let said = recover(&last_zxid(context, survivor)?)?;
     let led = began.elapsed();
     ensure!(
         said.contains(&format!("{survivor} is the leader")),
         "{said}"
     );
-    as_before(bench)?;
+    as_before(context)?;
     let healed = began.elapsed();
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
-    write(bench, "/left-after")?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
+    write(context, "/left-after")?;
     Ok(format!(
         "{survivor} led after {:.0} s, all voters voted after {:.0} s, {} acknowledged writes, all there, digest \
          {digest}",
@@ -158,8 +158,8 @@ fn claim_of(pod: &str) -> String {
 }
 
 /// The last transaction that a pod has, by its own words.
-fn last_zxid(bench: &CheckContext<'_>, name: &str) -> Result<String> {
-    let pods = bench.zke.pods()?;
+fn last_zxid(context: &CheckContext<'_>, name: &str) -> Result<String> {
+    let pods = context.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) == name);
     let pod = pod.with_context(|| format!("no pod {name}"))?;
     Ok(admin::status(connect::pod(pod, ADMIN_PORT)?)?

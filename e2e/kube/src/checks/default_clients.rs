@@ -20,17 +20,17 @@ use crate::zke::{node_name, pod_name, text_at};
 const CONNECTIONS: usize = 100;
 
 /// Curator resolves only the names in its connect string, so it is lost if it follows the member lines.
-pub(super) fn curator_with_tls_and_a_listener(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let summary = bench.in_namespace("curator", |bench| {
-        let (zke, mut wanted) = (&bench.zke, manifest());
+pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let summary = context.in_namespace("curator", |context| {
+        let (zke, mut wanted) = (&context.zke, manifest());
         let listeners = json!([{ "name": "edge", "type": "ClusterIP" }]);
         set(&mut wanted, "/spec/listeners", listeners)?;
         set(&mut wanted, "/spec/tls", json!({ "client": { "mode": "Allow" } }))?;
-        bench.apply_ready(&wanted)?;
+        context.apply_ready(&wanted)?;
         let restart = || {
-            bench.replacing("pods", || plugin(bench, &["restart", zke.name]))?;
-            bench.wait_healthy(3)
+            context.replacing("pods", || plugin(context, &["restart", zke.name]))?;
+            context.wait_healthy(3)
         };
 
         let files = tempfile::tempdir()?;
@@ -50,33 +50,33 @@ pub(super) fn curator_with_tls_and_a_listener(bench: &CheckContext<'_>) -> Resul
         );
         let mut curator = programs::curator_holding()?;
         curator.env("JDK_JAVA_OPTIONS", options);
-        let holders = IdleHolders::start_programs(vec![("Curator", curator)], &string, bench.service()?)?;
+        let holders = IdleHolders::start_programs(vec![("Curator", curator)], &string, context.service()?)?;
         let ((), with_tls) = holders.during(|_| {
             restart()?;
-            kill_node(bench)?;
-            bench.wait_healthy(3)
+            kill_node(context)?;
+            context.wait_healthy(3)
         })?;
 
         // A listener is a single address, which does not promise to survive a dead node.
-        bench.progress.wait("the end of the locks", super::READY_LIMIT, || {
-            IdleHolders::poll_released(bench.service()?)
+        context.progress.wait("the end of the locks", super::READY_LIMIT, || {
+            IdleHolders::poll_released(context.service()?)
         })?;
         let listener = format!("{}-listener-edge", zke.name);
         let address = connect::service(zke.kubectl, zke.namespace, &listener, CLIENT_PORT)?;
         let curator = vec![("Curator", programs::curator_holding()?)];
-        let holders = IdleHolders::start_programs(curator, &address.to_string(), bench.service()?)?;
+        let holders = IdleHolders::start_programs(curator, &address.to_string(), context.service()?)?;
         let ((), listening) = holders.during(|_| restart())?;
         Ok(format!("{with_tls} clients with TLS and {listening} of a listener kept their locks"))
     })?;
     // The node's outage has also hit the shared ensemble.
-    bench.wait_healthy(3)?;
+    context.wait_healthy(3)?;
     Ok(summary)
 }
 
 /// The node of the checks shares its zone with each other node in turn, which then dies.
-pub(super) fn zone_of_two_nodes_keeps_its_clients(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let (zones, nodes) = (zones(bench)?, bench.layout.nodes());
+pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let (zones, nodes) = (zones(context)?, context.layout.nodes());
     let (own, others) = nodes.split_first().context("no node")?;
     // Like those of Oracle Cloud, this zone is no DNS label.
     let zone = "UK-LONDON-1-AD-1";
@@ -84,8 +84,8 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(bench: &CheckContext<'_>) -> R
     for partner in others {
         let label = format!("{ZONE_LABEL}={zone}");
         let in_zone = [own.name.as_str(), partner.name.as_str()];
-        let outcome = bench.in_namespace("locality", |bench| {
-            (bench.zke).run(&[
+        let outcome = context.in_namespace("locality", |context| {
+            (context.zke).run(&[
                 "label",
                 "node",
                 &own.name,
@@ -100,19 +100,19 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(bench: &CheckContext<'_>) -> R
                 "/spec/config",
                 json!({ "maxClientCnxns": "0" }),
             )?;
-            bench.apply_ready(&wanted)?;
-            bench.wait_healthy(5)?;
-            published::wait_serving(bench)?;
-            let local = count_local_connections(bench, &in_zone)?;
+            context.apply_ready(&wanted)?;
+            context.wait_healthy(5)?;
+            published::wait_serving(context)?;
+            let local = count_local_connections(context, &in_zone)?;
             ensure!(
                 local == CONNECTIONS,
                 "only {local} connections stay in the zone"
             );
-            let addresses = published::addresses(&bench.zke)?;
-            let holders = IdleHolders::start(bench.progress, &addresses, bench.service()?)?;
+            let addresses = published::addresses(&context.zke)?;
+            let holders = IdleHolders::start(context.progress, &addresses, context.service()?)?;
             let ((), count) = holders.during(|_| {
-                lose_node(bench, partner)?;
-                bench.wait_healthy(5)
+                lose_node(context, partner)?;
+                context.wait_healthy(5)
             })?;
             let node = &partner.name;
             Ok(format!(
@@ -121,16 +121,16 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(bench: &CheckContext<'_>) -> R
         });
         summaries.push(with_cleanup(
             outcome,
-            restore_zone_labels(&bench.zke, &zones),
+            restore_zone_labels(&context.zke, &zones),
         )?);
     }
-    as_before(bench)?;
+    as_before(context)?;
     Ok(summaries.join("; "))
 }
 
 /// Connects to each address in turn, and counts the sessions of servers on `nodes`.
-fn count_local_connections(bench: &CheckContext<'_>, nodes: &[&str]) -> Result<usize> {
-    let (object, pods) = (bench.zke.get()?, bench.zke.pods()?);
+fn count_local_connections(context: &CheckContext<'_>, nodes: &[&str]) -> Result<usize> {
+    let (object, pods) = (context.zke.get()?, context.zke.pods()?);
     let members = object.pointer("/status/members").and_then(Value::as_array);
     let remote = pods.iter().filter(|pod| !nodes.contains(&node_name(pod)));
     // Only voters can run outside the zone.
@@ -146,7 +146,7 @@ fn count_local_connections(bench: &CheckContext<'_>, nodes: &[&str]) -> Result<u
         !remote_ids.is_empty() && !remote_ids.contains(&None),
         "the servers outside the zone are {remote_ids:?}"
     );
-    let addresses = published::addresses(&bench.zke)?;
+    let addresses = published::addresses(&context.zke)?;
     let mut local = 0;
     for address in addresses.iter().cycle().take(CONNECTIONS) {
         let client = connect::client(*address)?;

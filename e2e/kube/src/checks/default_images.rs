@@ -15,15 +15,15 @@ use crate::{binary, repository_file};
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// An installation fails at once without the images. With the images on the nodes it is accepted, and never pulls.
-pub(super) fn are_never_pulled(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn are_never_pulled(context: &CheckContext<'_>) -> Result<String> {
     // Not on the nodes yet, even if this check has run on the cluster before.
     let tag = format!("check-{}", jiff::Timestamp::now().as_second());
     let install = || {
-        helm(bench.zke.kubectl, |command| {
+        helm(context.zke.kubectl, |command| {
             command
                 .args(["install", "defaults"])
                 .arg(repository_file(CHART));
-            command.args(["--namespace", bench.zke.namespace, "--dry-run=server"]);
+            command.args(["--namespace", context.zke.namespace, "--dry-run=server"]);
             command.arg(format!(
                 "--set=crds.install=false,image.tag={tag},serverImage.tag={tag}"
             ));
@@ -42,14 +42,16 @@ pub(super) fn are_never_pulled(bench: &CheckContext<'_>) -> Result<String> {
         };
         let archive = directory.path().join(name);
         image::write(&image, &archive)?;
-        cluster::load_image(bench.progress, bench.layout, &archive)?;
+        cluster::load_image(context.progress, context.layout, &archive)?;
     }
-    let manifest = bench.progress.wait("the images on the nodes", LIMIT, || {
-        Ok(install().map_or_else(
-            |_| PollResult::Waiting("not reported yet".to_owned()),
-            PollResult::Done,
-        ))
-    })?;
+    let manifest = context
+        .progress
+        .wait("the images on the nodes", LIMIT, || {
+            Ok(install().map_or_else(
+                |_| PollResult::Waiting("not reported yet".to_owned()),
+                PollResult::Done,
+            ))
+        })?;
     let policies = manifest.matches("imagePullPolicy: ").count();
     let never = manifest.matches("imagePullPolicy: Never").count();
     ensure!(

@@ -21,17 +21,17 @@ const NAMESPACE: &str = "quorate-e2e-gone";
 const KINDS: &str = "statefulsets,services,configmaps,poddisruptionbudgets,pods";
 
 /// Deletes the ensemble, makes it again on its volumes, and deletes the namespace.
-pub(super) fn deleted_ensembles_go(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
-    let kubectl = bench.zke.kubectl;
+pub(super) fn deleted_ensembles_go(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
+    let kubectl = context.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
     let zke = Zke {
         namespace: NAMESPACE,
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let ensemble = with_observers(&zones, zones.len())?;
     kubectl.apply(NAMESPACE, &ensemble)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let began = Instant::now();
     let words = ["delete", "zke", zke.name, "--namespace", NAMESPACE];
     kubectl.run(&words)?;

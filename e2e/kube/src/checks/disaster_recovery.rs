@@ -39,31 +39,31 @@ const AT_RISK: Duration = Duration::from_secs(60);
 /// Timeout for the large tree to be uploaded and verified, or restored on all voters.
 const LARGE_LIMIT: Duration = Duration::from_secs(600);
 
-pub(super) fn large_tree_in_s3(bench: &CheckContext<'_>) -> Result<String> {
-    let mut store = S3::start(bench.layout.node(1)?.address().parse()?)?;
-    let place = in_s3(bench, "large", &store)?;
-    large_tree(bench, &place, Some(&mut store))
+pub(super) fn large_tree_in_s3(context: &CheckContext<'_>) -> Result<String> {
+    let mut store = S3::start(context.layout.node(1)?.address().parse()?)?;
+    let place = in_s3(context, "large", &store)?;
+    large_tree(context, &place, Some(&mut store))
 }
 
-pub(super) fn large_tree_on_a_volume(bench: &CheckContext<'_>) -> Result<String> {
-    with_volume(bench, || large_tree(bench, &on_volume("large"), None))
+pub(super) fn large_tree_on_a_volume(context: &CheckContext<'_>) -> Result<String> {
+    with_volume(context, || large_tree(context, &on_volume("large"), None))
 }
 
 fn large_tree(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     place: &Value,
     mut store: Option<&mut S3>,
 ) -> Result<String> {
     let zke = Zke {
         name: "large",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let mut manifest = with_name(&zke, 3)?;
     zke.kubectl.apply(zke.namespace, &manifest)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let address = lasting_address(&zke)?;
     fill(address)?;
-    let locks = LibraryClients::start(bench.progress, address)?;
+    let locks = LibraryClients::start(context.progress, address)?;
     let load = Load::start(address, "/load", 2)?;
 
     let began = Instant::now();
@@ -87,7 +87,7 @@ fn large_tree(
         .try_for_each(|store| store.repair(StoreFault::Away))?;
     let began = Instant::now();
     begin(&zke, 3, place)?;
-    zke.wait_ready(bench.progress, LARGE_LIMIT)?;
+    zke.wait_ready(context.progress, LARGE_LIMIT)?;
     let restored = began.elapsed();
 
     let clients = locks.finish_in_new_sessions()?;
@@ -167,17 +167,17 @@ pub(super) fn wait_proven(zke: &Zke<'_>, limit: Duration) -> Result<()> {
 }
 
 /// Restores to a zxid and to a time. Then the backup is damaged, and loses a file.
-pub(super) fn restore_is_exact_or_refused(bench: &CheckContext<'_>) -> Result<String> {
-    with_volume(bench, || {
+pub(super) fn restore_is_exact_or_refused(context: &CheckContext<'_>) -> Result<String> {
+    with_volume(context, || {
         let zke = Zke {
             name: "exact",
-            ..bench.zke.clone()
+            ..context.zke.clone()
         };
         let place = on_volume("exact");
         let mut manifest = with_name(&zke, 3)?;
         set(&mut manifest, "/spec/backup", place.clone())?;
         zke.kubectl.apply(zke.namespace, &manifest)?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         wait_proven(&zke, UPLOADED_LIMIT)?;
         let mut client = connect::client(zke.client_address()?)?;
         client.create("/counter", b"", flags::PERSISTENT)?;
@@ -188,7 +188,7 @@ pub(super) fn restore_is_exact_or_refused(bench: &CheckContext<'_>) -> Result<St
             stats.push(client.set("/counter", b"")?);
         }
         client.close()?;
-        plugin(bench, &["backup", zke.name])?;
+        plugin(context, &["backup", zke.name])?;
         delete(&zke)?;
 
         let (early, late) = stats.get(40).zip(stats.get(70)).context("too few writes")?;
@@ -200,7 +200,7 @@ pub(super) fn restore_is_exact_or_refused(bench: &CheckContext<'_>) -> Result<St
             let mut from = place.clone();
             set(&mut from, field, json!(point))?;
             begin(&zke, 1, &from)?;
-            zke.wait_ready(bench.progress, READY_LIMIT)?;
+            zke.wait_ready(context.progress, READY_LIMIT)?;
             let (_, found) = connect::client(zke.client_address()?)?.get("/counter", false)?;
             ensure!(
                 found == *expected,
@@ -210,13 +210,13 @@ pub(super) fn restore_is_exact_or_refused(bench: &CheckContext<'_>) -> Result<St
         }
         Ok(format!(
             "exact at a zxid and at a time\n      {}",
-            refuses_damage(bench, &zke, &place)?
+            refuses_damage(context, &zke, &place)?
         ))
     })
 }
 
-fn refuses_damage(bench: &CheckContext<'_>, zke: &Zke<'_>, place: &Value) -> Result<String> {
-    let directory = volume_of(bench.layout, zke, CLAIM)?.join("exact/version-2");
+fn refuses_damage(context: &CheckContext<'_>, zke: &Zke<'_>, place: &Value) -> Result<String> {
+    let directory = volume_of(context.layout, zke, CLAIM)?.join("exact/version-2");
     let mut logs = Vec::new();
     for entry in fs::read_dir(&directory)? {
         logs.push(entry?.file_name().to_string_lossy().into_owned());

@@ -43,16 +43,16 @@ const LAST_PAGES: [&str; 4] = [
 ];
 
 /// Commands that look, and those that change little.
-pub(super) fn commands_in_the_pages(bench: &CheckContext<'_>) -> Result<String> {
-    run(bench, RunEnvironment::Cluster)
+pub(super) fn commands_in_the_pages(context: &CheckContext<'_>) -> Result<String> {
+    run(context, RunEnvironment::Cluster)
 }
 
 /// Commands that restart, scale and install.
-pub(super) fn long_commands_in_the_pages(bench: &CheckContext<'_>) -> Result<String> {
-    run(bench, RunEnvironment::ClusterLong)
+pub(super) fn long_commands_in_the_pages(context: &CheckContext<'_>) -> Result<String> {
+    run(context, RunEnvironment::ClusterLong)
 }
 
-fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
+fn run(context: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
     let is_wanted =
         |block: &Block| matches!(block.treatment, Treatment::Run { place, .. } if place == wanted);
     let mut blocks: Vec<Block> = blocks::all()?.into_iter().filter(is_wanted).collect();
@@ -62,7 +62,7 @@ fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
             .position(|page| block.page.ends_with(page))
     });
     ensure!(!blocks.is_empty(), "no page has such a block");
-    let kubectl = bench.zke.kubectl;
+    let kubectl = context.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
     kubectl.apply(NAMESPACE, &manifest())?;
     let zke = Zke {
@@ -70,12 +70,12 @@ fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
         namespace: NAMESPACE,
         name: ENSEMBLE,
     };
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let place = workplace(bench)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
+    let place = workplace(context)?;
     let zone = a_zone(&zke)?;
-    let context = kubectl.run(&["config", "current-context"])?;
+    let kube_context = kubectl.run(&["config", "current-context"])?;
     let placeholders = [
-        ("CONTEXT", context.trim()),
+        ("CONTEXT", kube_context.trim()),
         ("NAME", ENSEMBLE),
         ("NAMESPACE", NAMESPACE),
         ("POD", "orders-voter-0"),
@@ -83,12 +83,12 @@ fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
         ("OPERATOR-NAMESPACE", OPERATOR_NAMESPACE),
     ];
     if wanted == RunEnvironment::Cluster {
-        run_all(bench, &place, &blocks, &placeholders)?;
+        run_all(context, &place, &blocks, &placeholders)?;
     } else {
         for name in NAMED {
             kubectl.ensure_namespace(name)?;
         }
-        let outcome = run_all(bench, &place, &blocks, &placeholders);
+        let outcome = run_all(context, &place, &blocks, &placeholders);
         let images = place.directory().join(IMAGES);
         install::again(
             kubectl,
@@ -97,7 +97,7 @@ fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
             &json!({}),
         )?;
         outcome?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         for name in NAMED {
             kubectl.run(&["delete", "namespace", name])?;
         }
@@ -107,20 +107,20 @@ fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
 }
 
 fn run_all(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     place: &BlockRunner,
     blocks: &[Block],
     placeholders: &[(&str, &str)],
 ) -> Result<()> {
     for block in blocks {
-        bench.progress.say(block.at());
+        context.progress.say(block.at());
         if block.text.contains("--install quorate ") {
-            install::remove(bench.zke.kubectl)?;
+            install::remove(context.zke.kubectl)?;
         }
         place.run(block, placeholders)?;
         if matches!(&block.treatment, Treatment::Run { place, .. } if *place == RunEnvironment::ClusterLong)
         {
-            operator_as_installed(bench, place).with_context(|| block.at())?;
+            operator_as_installed(context, place).with_context(|| block.at())?;
         }
     }
     Ok(())
@@ -128,8 +128,8 @@ fn run_all(
 
 /// Takes back settings of the operator that a block has changed, such as its namespaces: the next one expects an
 /// operator that looks after all ensembles.
-fn operator_as_installed(bench: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
+fn operator_as_installed(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
+    let kubectl = context.zke.kubectl;
     let images = place.directory().join(IMAGES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
     // There are no values after a block has uninstalled it.
@@ -171,7 +171,7 @@ fn a_zone(zke: &Zke<'_>) -> Result<String> {
 }
 
 /// A place with the programs of the pages, whose kubectl has the namespace as its own.
-fn workplace(bench: &CheckContext<'_>) -> Result<BlockRunner> {
+fn workplace(context: &CheckContext<'_>) -> Result<BlockRunner> {
     let kubectl = quorate_testkit::tools::kubectl()?;
     let plugin = binary("QUORATE_PLUGIN_BIN")?;
     let server = binary("QUORATE_BIN")?;
@@ -181,7 +181,7 @@ fn workplace(bench: &CheckContext<'_>) -> Result<BlockRunner> {
         ("quorate", &server),
     ])?;
     let config = place.directory().join("kubeconfig");
-    fs::copy(bench.zke.kubectl.kubeconfig(), &config)?;
+    fs::copy(context.zke.kubectl.kubeconfig(), &config)?;
     let words = [
         "config",
         "set-context",
@@ -192,14 +192,14 @@ fn workplace(bench: &CheckContext<'_>) -> Result<BlockRunner> {
     let mut set = std::process::Command::new(&kubectl);
     shell::run(set.args(words).env("KUBECONFIG", &config))?;
     place.set("KUBECONFIG", &config);
-    helm(bench, &place)?;
+    helm(context, &place)?;
     Ok(place)
 }
 
 /// Helm, whose releases of the operator take the images that are on the cluster, since no registry has them.
-fn helm(bench: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
+fn helm(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let values = place.directory().join(IMAGES);
-    fs::write(&values, install::values(bench.zke.kubectl)?.to_string())?;
+    fs::write(&values, install::values(context.zke.kubectl)?.to_string())?;
     let program = clients::locate("helm").ok().or_else(|| shell::find("helm"));
     let program = program.context("no helm; `quorate-e2e deps` brings one")?;
     let script = format!(

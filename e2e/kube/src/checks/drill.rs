@@ -15,12 +15,12 @@ const GONE_LIMIT: Duration = Duration::from_secs(60);
 /// Runs a drill from the ensemble's default source. It must pass, reach each of the `zxids`, and remove its pod. Returns
 /// its recovery time.
 pub(super) fn run_drill(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     ensemble: &str,
     zxids: impl IntoIterator<Item = Zxid>,
 ) -> Result<String> {
-    let printed = plugin(bench, &["drill", ensemble, "--timeout-s=120"])?;
-    bench.progress.say(&printed);
+    let printed = plugin(context, &["drill", ensemble, "--timeout-s=120"])?;
+    context.progress.say(&printed);
     let value = |label: &str| {
         let rest = printed.lines().find_map(|line| line.strip_prefix(label));
         let value = rest.and_then(|rest| rest.split(',').next());
@@ -36,10 +36,10 @@ pub(super) fn run_drill(
     }
     let selector = format!("--selector=quorate.dev/drill={ensemble}");
     wait_for("the pod of the drill to go", GONE_LIMIT, || {
-        let pods = bench
+        let pods = context
             .zke
             .kubectl
-            .get(bench.zke.namespace, &["pods", &selector]);
+            .get(context.zke.namespace, &["pods", &selector]);
         let pods = pods.map_err(|error| error.to_string())?;
         let is_gone = pods.pointer("/items/0").is_none();
         is_gone.then_some(()).ok_or("it still exists".to_owned())

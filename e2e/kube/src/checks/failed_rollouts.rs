@@ -30,7 +30,7 @@ struct Case {
 }
 
 /// Breaks the spec in four ways, one after the other.
-pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn broken_specs_stop_at_one_pod(context: &CheckContext<'_>) -> Result<String> {
     let cases = [
         Case {
             name: "an image that is nowhere",
@@ -64,7 +64,7 @@ pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<S
     let mut said = Vec::new();
     for case in cases {
         let began = Instant::now();
-        let message = one(bench, &case).with_context(|| case.name)?;
+        let message = one(context, &case).with_context(|| case.name)?;
         said.push(format!(
             "{}: {:.0} s, {message}",
             case.name,
@@ -79,29 +79,29 @@ pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<S
 }
 
 /// A voter that is deleted while the rollout of a broken image stands returns with the image that it last ran.
-pub(super) fn deleted_pod_returns_unchanged(bench: &CheckContext<'_>) -> Result<String> {
-    with_lock(&bench.zke, |holder| {
+pub(super) fn deleted_pod_returns_unchanged(context: &CheckContext<'_>) -> Result<String> {
+    with_lock(&context.zke, |holder| {
         let mut broken = manifest();
         set(&mut broken, "/spec/image", json!("quorate.dev/absent:1"))?;
-        bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
-        bench.wait_condition("Degraded", "ImageNotPulled")?;
-        let leader = bench.zke.leader_pod()?;
-        bench
+        context.zke.kubectl.apply(context.zke.namespace, &broken)?;
+        context.wait_condition("Degraded", "ImageNotPulled")?;
+        let leader = context.zke.leader_pod()?;
+        context
             .zke
             .kubectl
-            .delete_pods(bench.zke.namespace, &[&leader])?;
+            .delete_pods(context.zke.namespace, &[&leader])?;
         holder.wait_for_write()?;
-        as_before(bench)
+        as_before(context)
     })
 }
 
-fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
-    let before = uids(bench)?;
+fn one(context: &CheckContext<'_>, case: &Case) -> Result<String> {
+    let before = uids(context)?;
     let mut broken = manifest();
     set(&mut broken, case.field, case.value.clone())?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
+    context.zke.kubectl.apply(context.zke.namespace, &broken)?;
     let message = wait_for("the conditions to say what is wrong", SAID_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let ready = condition(&object, "Ready");
         let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
         let text = text.unwrap_or_default();
@@ -110,7 +110,7 @@ fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
     })?;
     let calm = Instant::now();
     while calm.elapsed() < CALM {
-        let now = uids(bench)?;
+        let now = uids(context)?;
         let touched = before
             .iter()
             .filter(|(name, uid)| now.get(*name) != Some(uid))
@@ -121,9 +121,9 @@ fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
         );
         std::thread::sleep(Duration::from_secs(1));
     }
-    let stopped = uids(bench)?;
-    as_before(bench)?;
-    let after = uids(bench)?;
+    let stopped = uids(context)?;
+    as_before(context)?;
+    let after = uids(context)?;
     let kept = before
         .iter()
         .filter(|(name, uid)| after.get(*name) == Some(uid))
@@ -136,8 +136,8 @@ fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
     Ok(message)
 }
 
-fn uids(bench: &CheckContext<'_>) -> Result<BTreeMap<String, String>> {
-    let pods = bench.zke.pods()?;
+fn uids(context: &CheckContext<'_>) -> Result<BTreeMap<String, String>> {
+    let pods = context.zke.pods()?;
     let uid = |pod: &Value| uid(pod).unwrap_or_default().to_owned();
     Ok(pods.iter().map(|pod| (pod_name(pod), uid(pod))).collect())
 }

@@ -25,12 +25,12 @@ const VARIABLE: &str = "QUORATE_FAILPOINT_EXITS";
 #[derive(Default)]
 struct FailpointExits(BTreeMap<(String, u64), String>);
 
-pub(super) fn operators_end_at_failpoints(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn operators_end_at_failpoints(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let mut ends = FailpointExits::default();
-    let figures = spec_changes::under_load(bench, "/failpoints", || {
+    let figures = spec_changes::under_load(context, "/failpoints", || {
         set_variable(kubectl, &format!("{VARIABLE}={EXITS_PER_MILLE}"))?;
-        let outcome = spec_changes::apply_all(bench, || Ok(()), || ends.note(kubectl));
+        let outcome = spec_changes::apply_all(context, || Ok(()), || ends.note(kubectl));
         end_no_more(kubectl)?;
         outcome
     })?;

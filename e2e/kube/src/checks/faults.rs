@@ -26,50 +26,53 @@ pub(super) const ALL_LIMIT: Duration = Duration::from_secs(30);
 const READS_AT_ONCE: usize = 100;
 
 /// The leader's pod is deleted by force.
-pub(super) fn leader_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
-    let leader = bench.zke.leader_pod()?;
-    under_load(bench, "/leader-dies", &[leader], LEADER_LIMIT)
+pub(super) fn leader_pod_dies(context: &CheckContext<'_>) -> Result<String> {
+    let leader = context.zke.leader_pod()?;
+    under_load(context, "/leader-dies", &[leader], LEADER_LIMIT)
 }
 
 /// All pods are deleted by force at once.
-pub(super) fn all_pods_die(bench: &CheckContext<'_>) -> Result<String> {
-    let pods: Vec<String> = bench.zke.pods()?.iter().map(zke::pod_name).collect();
-    under_load(bench, "/all-die", &pods, ALL_LIMIT)
+pub(super) fn all_pods_die(context: &CheckContext<'_>) -> Result<String> {
+    let pods: Vec<String> = context.zke.pods()?.iter().map(zke::pod_name).collect();
+    under_load(context, "/all-die", &pods, ALL_LIMIT)
 }
 
 fn under_load(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     base: &str,
     victims: &[String],
     limit: Duration,
 ) -> Result<String> {
-    under_load_when(bench, base, limit, || replace_by_force(bench, victims))
+    under_load_when(context, base, limit, || replace_by_force(context, victims))
 }
 
 /// Deletes pods of the ensemble by force, and waits until others run in their place: a kubelet may let a
 /// process live on for a while, with which nothing would have been tested.
-pub(super) fn replace_by_force(bench: &CheckContext<'_>, victims: &[String]) -> Result<()> {
-    let before = zke::uids(&bench.zke.pods()?);
-    delete_by_force(bench.zke.kubectl, bench.zke.namespace, victims)?;
-    wait_replaced(bench, victims, &before)
+pub(super) fn replace_by_force(context: &CheckContext<'_>, victims: &[String]) -> Result<()> {
+    let before = zke::uids(&context.zke.pods()?);
+    delete_by_force(context.zke.kubectl, context.zke.namespace, victims)?;
+    wait_replaced(context, victims, &before)
 }
 
 /// Deletes a pod, and waits until its replacement and the ensemble are ready.
-pub(super) fn replace(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
-    let before = zke::uids(&bench.zke.pods()?);
-    bench.zke.kubectl.delete_pods(bench.zke.namespace, &[pod])?;
-    wait_replaced(bench, &[pod.to_owned()], &before)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)
+pub(super) fn replace(context: &CheckContext<'_>, pod: &str) -> Result<()> {
+    let before = zke::uids(&context.zke.pods()?);
+    context
+        .zke
+        .kubectl
+        .delete_pods(context.zke.namespace, &[pod])?;
+    wait_replaced(context, &[pod.to_owned()], &before)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)
 }
 
 /// Waits until pods of these names are ready that are none of those of before.
 pub(super) fn wait_replaced(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     victims: &[String],
     before: &BTreeSet<String>,
 ) -> Result<()> {
     wait_for("other pods in their place", READY_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let anew =
             |pod: &&Value| is_ready(pod) && zke::uid(pod).is_some_and(|uid| !before.contains(uid));
         let anew: Vec<String> = pods.iter().filter(anew).map(zke::pod_name).collect();
@@ -90,24 +93,24 @@ pub(super) fn delete_by_force(kubectl: &Kubectl, namespace: &str, pods: &[String
 /// Lets something happen under load, and sees that writes go on within `limit` and that all voters come
 /// back with everything that was acknowledged.
 pub(super) fn under_load_when(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     base: &str,
     limit: Duration,
     happens: impl Fn() -> Result<()>,
 ) -> Result<String> {
-    let load = Load::start(bench.service()?, base, WRITERS)?;
+    let load = Load::start(context.service()?, base, WRITERS)?;
     load.wait_more(WARM, Duration::from_secs(20))?;
     let killed = Instant::now();
     happens()?;
     // Long enough for the limit to be exceeded if it is going to be.
     load.wait_more(WARM, limit * 3)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     load.wait_more(WARM, limit)?;
     let gap = load.longest_gap_since(killed);
     let acknowledged = load.finish()?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     if gap > limit {
         bail!(
             "no write succeeded for {:.1} s, more than {} s",
@@ -124,10 +127,10 @@ pub(super) fn under_load_when(
 
 /// Reads everything that was acknowledged from each pod.
 pub(super) fn check_all_there(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     acknowledged: &BTreeMap<String, Vec<u8>>,
 ) -> Result<()> {
-    for (name, address, _) in bench.pods()? {
+    for (name, address, _) in context.pods()? {
         let mut client = Client::connect(address, Duration::from_secs(10))?;
         client.sync()?;
         check_writes(&mut client, acknowledged).with_context(|| format!("on {name}"))?;

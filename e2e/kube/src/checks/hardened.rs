@@ -27,13 +27,13 @@ const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Applies the example with this change, and runs `work` on the ready ensemble.
 fn with_example(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     (field, value): (&str, Value),
     work: impl FnOnce(&CheckContext<'_>, &Value) -> Result<String>,
 ) -> Result<String> {
     let zke = Zke {
         name: "hardened",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let example = std::fs::read_to_string(repository_file("examples/hardened.yaml"))?;
     let mut example: Value = serde_saphyr::from_str(&example)?;
@@ -46,19 +46,19 @@ fn with_example(
     let mut first = example.clone();
     set(&mut first, field, value)?;
     zke.kubectl.apply(zke.namespace, &first)?;
-    let bench = CheckContext { zke, ..*bench };
-    let ready = bench.zke.wait_ready(bench.progress, READY_LIMIT);
-    let said = ready.and_then(|()| work(&bench, &example))?;
-    delete(&bench.zke)?;
+    let context = CheckContext { zke, ..*context };
+    let ready = context.zke.wait_ready(context.progress, READY_LIMIT);
+    let said = ready.and_then(|()| work(&context, &example))?;
+    delete(&context.zke)?;
     Ok(said)
 }
 
 /// No session and no write is lost in the three phases.
-pub(super) fn peer_tls_is_turned_on(bench: &CheckContext<'_>) -> Result<String> {
-    with_example(bench, ("/spec/tls", json!({})), |bench, example| {
-        let zke = &bench.zke;
-        let load = Load::start(bench.service()?, "/peer-tls", WRITERS)?;
-        let lock = LockClients::start(bench.service()?)?;
+pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String> {
+    with_example(context, ("/spec/tls", json!({})), |context, example| {
+        let zke = &context.zke;
+        let load = Load::start(context.service()?, "/peer-tls", WRITERS)?;
+        let lock = LockClients::start(context.service()?)?;
         let began = Instant::now();
         zke.kubectl.apply(zke.namespace, example)?;
         let mut phases: Vec<String> = Vec::new();
@@ -71,11 +71,11 @@ pub(super) fn peer_tls_is_turned_on(bench: &CheckContext<'_>) -> Result<String> 
                 .then_some(())
                 .ok_or(format!("{phases:?}"))
         })?;
-        zke.wait_ready(bench.progress, ENABLED_LIMIT)?;
+        zke.wait_ready(context.progress, ENABLED_LIMIT)?;
         ensure!(phases == ["Accept", "Prefer", "Require"], "{phases:?}");
         let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
         let (turns, acknowledged) = (lock.finish()?, load.finish()?);
-        check_all_there(bench, &acknowledged)?;
+        check_all_there(context, &acknowledged)?;
         ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
         let mut plain = example.clone();
         set(&mut plain, "/spec/tls/peer/mode", json!("Disabled"))?;
@@ -90,9 +90,9 @@ pub(super) fn peer_tls_is_turned_on(bench: &CheckContext<'_>) -> Result<String> 
 }
 
 /// The servers have the passwords, and a voter that loses only its log volume is synchronized again.
-pub(super) fn passwords_and_log_volumes(bench: &CheckContext<'_>) -> Result<String> {
-    with_example(bench, ("/spec/tls", json!({})), |bench, _| {
-        let mut client = connect::client(bench.service()?)?;
+pub(super) fn passwords_and_log_volumes(context: &CheckContext<'_>) -> Result<String> {
+    with_example(context, ("/spec/tls", json!({})), |context, _| {
+        let mut client = connect::client(context.service()?)?;
         client.call(&Request::Auth {
             scheme: Some("digest".into()),
             auth: Some(Bytes::from_static(b"super:pw")),
@@ -101,13 +101,13 @@ pub(super) fn passwords_and_log_volumes(bench: &CheckContext<'_>) -> Result<Stri
         let identities = format!("{identities:?}");
         ensure!(identities.contains("super"), "{identities}");
         client.close()?;
-        let load = Load::start(bench.service()?, "/log-volume", WRITERS)?;
-        let leader = bench.zke.leader_pod()?;
-        let said = volume_loss::lose_volume(bench, &load, &leader, "txlog")?;
-        let log = ["logs", "--namespace", bench.zke.namespace, &leader];
-        let log = bench.zke.kubectl.run(&log)?;
+        let load = Load::start(context.service()?, "/log-volume", WRITERS)?;
+        let leader = context.zke.leader_pod()?;
+        let said = volume_loss::lose_volume(context, &load, &leader, "txlog")?;
+        let log = ["logs", "--namespace", context.zke.namespace, &leader];
+        let log = context.zke.kubectl.run(&log)?;
         ensure!(log.contains("had a separate log directory"), "{log}");
-        check_all_there(bench, &load.finish()?)?;
+        check_all_there(context, &load.finish()?)?;
         Ok(said)
     })
 }

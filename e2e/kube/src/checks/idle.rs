@@ -25,18 +25,18 @@ const LOST_LIMIT: Duration = Duration::from_secs(5);
 const DONE_LIMIT: Duration = Duration::from_secs(240);
 
 /// Restart, more voters, a leadership transfer, and the leader among those that leave.
-pub(super) fn planned_work(bench: &CheckContext<'_>) -> Result<String> {
-    let name = bench.zke.name;
-    let restart = || bench.zke.restart();
-    let scale = |voters| request_voters(bench, voters);
+pub(super) fn planned_work(context: &CheckContext<'_>) -> Result<String> {
+    let name = context.zke.name;
+    let restart = || context.zke.restart();
+    let scale = |voters| request_voters(context, voters);
     let last = format!("{name}-voter-4");
-    let transfer = || plugin(bench, &["transfer", name, "--to", &last]).map(drop);
+    let transfer = || plugin(context, &["transfer", name, "--to", &last]).map(drop);
     let said = [
-        step(bench, "restart", 1, 3, true, restart)?,
-        step(bench, "3 to 5 voters", 0, 5, false, || scale(5))?,
-        step(bench, "leadership transfer", 1, 5, false, transfer)?,
+        step(context, "restart", 1, 3, true, restart)?,
+        step(context, "3 to 5 voters", 0, 5, false, || scale(5))?,
+        step(context, "leadership transfer", 1, 5, false, transfer)?,
         step(
-            bench,
+            context,
             "5 to 3 voters, the leader leaves",
             1,
             3,
@@ -53,20 +53,20 @@ pub(super) fn planned_work(bench: &CheckContext<'_>) -> Result<String> {
 /// Does one thing, and gives for how long there was no leader. It may cost so many changes of the leader, all of
 /// them planned.
 fn step(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     what: &str,
     leaders: u64,
     voters: usize,
     replaces: bool,
     act: impl Fn() -> Result<()>,
 ) -> Result<String> {
-    let before = uids(&bench.zke.pods()?);
-    let mut watch = ElectionMonitor::begin(bench)?;
+    let before = uids(&context.zke.pods()?);
+    let mut watch = ElectionMonitor::begin(context)?;
     let epoch = watch.epoch;
     act().with_context(|| what.to_owned())?;
     wait_for(what, DONE_LIMIT, || {
         let text = |error: anyhow::Error| format!("{error:#}");
-        let pods = bench.zke.pods().map_err(text)?;
+        let pods = context.zke.pods().map_err(text)?;
         watch.look(&pods).map_err(text)?;
         let left = uids(&pods).intersection(&before).count();
         let is_done = pods.len() == voters && pods.iter().all(is_ready) && !(replaces && left > 0);
@@ -74,8 +74,8 @@ fn step(
             .then_some(())
             .ok_or(format!("{} pods, {left} of before", pods.len()))
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    watch.look(&bench.zke.pods()?)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    watch.look(&context.zke.pods()?)?;
     let (longest, unplanned) = (watch.longest, watch.unplanned);
     ensure!(
         unplanned == 0,
@@ -94,13 +94,13 @@ fn step(
 }
 
 /// The leader's node goes and comes back, and then a follower's.
-pub(super) fn node_is_lost(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("the nodes of a cluster of somebody else are not taken away");
     }
-    let leader = lose(bench, true).context("the leader's node")?;
-    let follower = lose(bench, false).context("a follower's node")?;
-    as_before(bench)?;
+    let leader = lose(context, true).context("the leader's node")?;
+    let follower = lose(context, false).context("a follower's node")?;
+    as_before(context)?;
     Ok(format!(
         "no leader for {:.1} s after the loss of the leader's node, for {:.1} s after that of a follower's, and for \
          no moment when they came back",
@@ -110,9 +110,9 @@ pub(super) fn node_is_lost(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// Takes a node away until the ensemble says so, and gives how long it took until a server led that is elsewhere.
-fn lose(bench: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
-    let node = victim(bench, of_leader)?;
-    let pods = bench.zke.pods()?;
+fn lose(context: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
+    let node = victim(context, of_leader)?;
+    let pods = context.zke.pods()?;
     let stays = |pod: &serde_json::Value| {
         pod.pointer("/spec/nodeName")
             .and_then(serde_json::Value::as_str)
@@ -123,10 +123,10 @@ fn lose(bench: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
         .iter()
         .map(|pod| Ok((pod_name(pod), connect::pod(pod, ADMIN_PORT)?)));
     let addresses = addresses.collect::<Result<Vec<_>>>()?;
-    let mut watch = ElectionMonitor::begin(bench)?;
+    let mut watch = ElectionMonitor::begin(context)?;
     let epoch = watch.epoch;
     let began = Instant::now();
-    let gone = node_outage::NodeOutage::new(bench.layout, &node)?;
+    let gone = node_outage::NodeOutage::new(context.layout, &node)?;
     wait_for("a leader elsewhere", LOST_LIMIT * 4, || {
         for (name, address) in &addresses {
             let status = admin::status(*address).map_err(|error| format!("{name}: {error:#}"))?;
@@ -138,7 +138,7 @@ fn lose(bench: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     })?;
     let leaderless = began.elapsed();
     wait_for("the conditions to say so", READY_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| format!("{error:#}"))?;
+        let object = context.zke.get().map_err(|error| format!("{error:#}"))?;
         let status = condition(&object, "Ready").and_then(|ready| ready.get("status"));
         (status == Some(&json!("False")))
             .then_some(())
@@ -152,7 +152,7 @@ fn lose(bench: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     );
     ensure!(leaderless <= LOST_LIMIT, "no leader for {leaderless:?}");
     gone.comes_back()?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     watch.look(&stay)?;
     let elected = watch.epoch - epoch;
     ensure!(

@@ -31,10 +31,10 @@ const LIFETIME: Duration = Duration::from_secs(90 * 86_400);
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// The operator says what is missing, asks for the certificate when it can, and starts the servers with it.
-pub(super) fn issuer_signs(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let mut wanted = manifest();
     set(&mut wanted, "/metadata/name", json!(ENSEMBLE))?;
@@ -64,7 +64,7 @@ pub(super) fn issuer_signs(bench: &CheckContext<'_>) -> Result<String> {
     let authority = Authority::new("authority of the tests");
     let secret = authority.secret(REQUEST, names, Duration::ZERO, LIFETIME);
     zke.kubectl.apply(zke.namespace, &secret)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for_reason(&zke, "Issued")?;
     let service = format!("{ENSEMBLE}-listener-edge");
     let address = connect::service(zke.kubectl, zke.namespace, &service, SECURE_PORT)?;

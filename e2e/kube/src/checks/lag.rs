@@ -49,36 +49,36 @@ struct Voters {
     healthy: String,
 }
 
-pub(super) fn behind_a_slow_link(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("link", |bench| {
-        let voters = start(bench)?;
-        let figures = changes_wait(bench, &voters, || slow(bench, &voters.slow))?;
-        finish(bench, &figures)
+pub(super) fn behind_a_slow_link(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("link", |context| {
+        let voters = start(context)?;
+        let figures = changes_wait(context, &voters, || slow(context, &voters.slow))?;
+        finish(context, &figures)
     })
 }
 
-pub(super) fn with_a_slow_disk(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("disk", |bench| {
-        let voters = start(bench)?;
+pub(super) fn with_a_slow_disk(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("disk", |context| {
+        let voters = start(context)?;
         let claim = format!("data-{}", voters.slow);
-        let disk = BadDisk::mounted_at(&volume_of(bench.layout, &bench.zke, &claim)?)?;
-        replace(bench, &voters.slow)?;
-        let figures = changes_wait(bench, &voters, || {
+        let disk = BadDisk::mounted_at(&volume_of(context.layout, &context.zke, &claim)?)?;
+        replace(context, &voters.slow)?;
+        let figures = changes_wait(context, &voters, || {
             disk.delay_syncs(FSYNC);
             Ok(())
         });
         disk.delay_syncs(Duration::ZERO);
-        let figures = finish(bench, &figures?)?;
-        bench
+        let figures = finish(context, &figures?)?;
+        context
             .zke
-            .run(&["delete", "zke", bench.zke.name, "--cascade=foreground"])?;
+            .run(&["delete", "zke", context.zke.name, "--cascade=foreground"])?;
         Ok(figures)
     })
 }
 
-fn start(bench: &CheckContext<'_>) -> Result<Voters> {
+fn start(context: &CheckContext<'_>) -> Result<Voters> {
     ensure!(
-        foreign_kubeconfig(bench.layout).is_none(),
+        foreign_kubeconfig(context.layout).is_none(),
         "this check needs the links, volumes and StorageClasses of the harness's own cluster"
     );
     let mut manifest = manifest();
@@ -87,12 +87,12 @@ fn start(bench: &CheckContext<'_>) -> Result<Voters> {
         "/spec/voters/storage/storageClassName",
         json!("standard"),
     )?;
-    bench.apply_ready(&manifest)?;
-    let [slow, leader, healthy] = [0, 1, 2].map(|n| format!("{}-voter-{n}", bench.zke.name));
-    if bench.zke.leader_pod()? != leader {
-        plugin(bench, &["transfer", bench.zke.name, "--to", &leader])?;
+    context.apply_ready(&manifest)?;
+    let [slow, leader, healthy] = [0, 1, 2].map(|n| format!("{}-voter-{n}", context.zke.name));
+    if context.zke.leader_pod()? != leader {
+        plugin(context, &["transfer", context.zke.name, "--to", &leader])?;
     }
-    bench.wait_healthy(3)?;
+    context.wait_healthy(3)?;
     Ok(Voters {
         slow,
         leader,
@@ -103,12 +103,12 @@ fn start(bench: &CheckContext<'_>) -> Result<Voters> {
 /// Requests a drain, a scale-down, a class change and a restart while a voter lags. The first three must wait. The restart
 /// must take the lagging voter first. The value of `slow_down` is kept until then.
 fn changes_wait<T>(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     voters: &Voters,
     slow_down: impl FnOnce() -> Result<T>,
 ) -> Result<String> {
-    let zke = &bench.zke;
-    let ip = text_at(&pod(bench, &voters.leader)?, "/status/podIP").parse()?;
+    let zke = &context.zke;
+    let ip = text_at(&pod(context, &voters.leader)?, "/status/podIP").parse()?;
     let (address, connections) = (SocketAddr::new(ip, 2181), AtomicUsize::new(0));
     let resolve = || {
         connections.fetch_add(1, Ordering::Relaxed);
@@ -129,9 +129,9 @@ fn changes_wait<T>(
     let mut figures = String::new();
     let held = with_lock_at(&resolve, |_| {
         let (_slowness, began) = (slow_down()?, Instant::now());
-        bench.wait_condition("DisruptionSafe", "VoterLagging")?;
+        context.wait_condition("DisruptionSafe", "VoterLagging")?;
         let noticed = began.elapsed();
-        check_evictions(bench, voters)?;
+        check_evictions(context, voters)?;
         for (change, revert) in [
             (
                 json!({"voters": {"replicas": 1}}),
@@ -140,12 +140,12 @@ fn changes_wait<T>(
             (class("zonal", "Delete"), class("standard", "Retain")),
         ] {
             zke.patch(&change)?;
-            wait_for_voter(bench, &voters.slow)?;
+            wait_for_voter(context, &voters.slow)?;
             zke.patch(&revert)?;
         }
         let pods = uids(&zke.pods()?);
         zke.restart()?;
-        wait_replaced(bench, std::slice::from_ref(&voters.slow), &pods)?;
+        wait_replaced(context, std::slice::from_ref(&voters.slow), &pods)?;
         ensure!(
             others()? == before,
             "a voter that keeps up has lost its pod or its claim"
@@ -159,7 +159,7 @@ fn changes_wait<T>(
         connections.into_inner() == 1,
         "the lock holder was disconnected"
     );
-    check_all_there(bench, &load.finish()?)?;
+    check_all_there(context, &load.finish()?)?;
     Ok(format!("{figures}; {held}"))
 }
 
@@ -167,20 +167,23 @@ fn class(name: &str, policy: &str) -> Value {
     json!({"voters": {"storage": {"storageClassName": name}}, "volumes": {"whenClassChanged": policy}})
 }
 
-fn pod(bench: &CheckContext<'_>, name: &str) -> Result<Value> {
-    bench.zke.kubectl.get(bench.zke.namespace, &["pod", name])
+fn pod(context: &CheckContext<'_>, name: &str) -> Result<Value> {
+    context
+        .zke
+        .kubectl
+        .get(context.zke.namespace, &["pod", name])
 }
 
 /// Checks that only the node of the lagging voter could be drained.
-fn check_evictions(bench: &CheckContext<'_>, voters: &Voters) -> Result<()> {
+fn check_evictions(context: &CheckContext<'_>, voters: &Voters) -> Result<()> {
     let is_closed = |budgets: &[Value]| {
         let status = |budget: &Value| budget.pointer("/status/disruptionsAllowed").cloned();
         budgets.first().and_then(status) == Some(json!(0))
     };
-    bench.wait_objects("pdb", is_closed)?;
+    context.wait_objects("pdb", is_closed)?;
     for name in [&voters.healthy, &voters.leader, &voters.slow] {
         let selector = format!("--pod-selector=statefulset.kubernetes.io/pod-name={name}");
-        let pod = pod(bench, name)?;
+        let pod = pod(context, name)?;
         let words = [
             "drain",
             node_name(&pod),
@@ -189,7 +192,7 @@ fn check_evictions(bench: &CheckContext<'_>, voters: &Voters) -> Result<()> {
             "--dry-run=server",
             "--timeout=1s",
         ];
-        match bench.zke.kubectl.run(&words) {
+        match context.zke.kubectl.run(&words) {
             Ok(_) => ensure!(*name == voters.slow, "{name} could be evicted"),
             Err(error)
                 if *name != voters.slow && format!("{error:#}").contains("disruption budget") => {}
@@ -200,50 +203,52 @@ fn check_evictions(bench: &CheckContext<'_>, voters: &Voters) -> Result<()> {
 }
 
 /// Waits until `Progressing` says, for the current spec, that the operator waits for `pod`.
-fn wait_for_voter(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
-    bench.progress.wait("the change to wait", READY_LIMIT, || {
-        let object = bench.zke.get()?;
-        let message = condition(&object, "Progressing").map_or("", |c| text_at(c, "/message"));
-        let is_current =
-            object.pointer("/status/observedGeneration") == object.pointer("/metadata/generation");
-        Ok(
-            match is_current && message.contains(&format!("; waiting for {pod}")) {
-                true => PollResult::Done(()),
-                false => PollResult::Waiting(message.to_owned()),
-            },
-        )
-    })
+fn wait_for_voter(context: &CheckContext<'_>, pod: &str) -> Result<()> {
+    context
+        .progress
+        .wait("the change to wait", READY_LIMIT, || {
+            let object = context.zke.get()?;
+            let message = condition(&object, "Progressing").map_or("", |c| text_at(c, "/message"));
+            let is_current = object.pointer("/status/observedGeneration")
+                == object.pointer("/metadata/generation");
+            Ok(
+                match is_current && message.contains(&format!("; waiting for {pod}")) {
+                    true => PollResult::Done(()),
+                    false => PollResult::Waiting(message.to_owned()),
+                },
+            )
+        })
 }
 
 /// Waits for the end of the rollout.
-fn finish(bench: &CheckContext<'_>, figures: &str) -> Result<String> {
-    bench.wait_healthy(3)?;
-    Ok(format!("{figures}, digest {}", equal_digests(bench)?))
+fn finish(context: &CheckContext<'_>, figures: &str) -> Result<String> {
+    context.wait_healthy(3)?;
+    Ok(format!("{figures}, digest {}", equal_digests(context)?))
 }
 
 /// Times a restart, a drain, a class change and a scale-down while clients write as fast as they can.
-pub(super) fn full_load_is_no_lag(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("load", |bench| {
-        let (zke, voters) = (&bench.zke, start(bench)?);
+pub(super) fn full_load_is_no_lag(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("load", |context| {
+        let (zke, voters) = (&context.zke, start(context)?);
         let address = zke.client_address()?;
         connect::client(address)?.create("/full", b"", flags::PERSISTENT)?;
         let changes: [(&str, &dyn Fn() -> Result<()>); 4] = [
             ("restart", &|| {
-                bench.replacing("pods", || zke.restart())?;
-                bench.wait_healthy(3)
+                context.replacing("pods", || zke.restart())?;
+                context.wait_healthy(3)
             }),
             ("drain", &|| {
-                drain(bench, node_name(&pod(bench, &voters.healthy)?))?;
-                bench.wait_healthy(3)
+                drain(context, node_name(&pod(context, &voters.healthy)?))?;
+                context.wait_healthy(3)
             }),
             ("class change", &|| {
                 zke.patch(&class("zonal", "Delete"))?;
-                wait_bound(bench, "zonal")?;
-                bench.wait_healthy(3)
+                wait_bound(context, "zonal")?;
+                context.wait_healthy(3)
             }),
             ("scale-down", &|| {
                 zke.patch(&json!({"voters": {"replicas": 1}}))?;
-                bench.wait_objects("pods", |pods| pods.len() == 1)
+                context.wait_objects("pods", |pods| pods.len() == 1)
             }),
         ];
         let (mut times, began) = (Vec::new(), Instant::now());

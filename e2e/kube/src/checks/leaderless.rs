@@ -63,9 +63,9 @@ pub(super) struct ElectionMonitor {
 
 impl ElectionMonitor {
     /// Begins with the servers of now, all of which have to answer.
-    pub(super) fn begin(bench: &CheckContext<'_>) -> Result<Self> {
+    pub(super) fn begin(context: &CheckContext<'_>) -> Result<Self> {
         let mut watch = Self::default();
-        for pod in bench.zke.pods()? {
+        for pod in context.zke.pods()? {
             let counted = ElectionMetrics::of(&pod)?;
             watch.epoch = watch.epoch.max(counted.epoch);
             let uid = uid(&pod).context("a pod without uid")?;

@@ -22,9 +22,9 @@ const SESSION: Duration = Duration::from_secs(10);
 const BALANCED: &str = "192.0.2.7";
 
 /// One by a port of the nodes, by which a client reads, and one for a load balancer, which is played here.
-pub(super) fn listeners_come_and_go(bench: &CheckContext<'_>) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = uids(&bench.zke.pods()?);
+pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let before = uids(&context.zke.pods()?);
     let mut wanted = manifest();
     let listeners = json!([
         { "name": "node", "type": "NodePort", "servers": "All" },
@@ -34,42 +34,45 @@ pub(super) fn listeners_come_and_go(bench: &CheckContext<'_>) -> Result<String> 
         },
     ]);
     set(&mut wanted, "/spec/listeners", listeners)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    let (node, edge) = (service(bench, "node"), service(bench, "edge"));
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    let (node, edge) = (service(context, "node"), service(context, "edge"));
     let port = wait_for("the port of the nodes", LIMIT, || {
-        let endpoint = endpoint(bench, &node)?;
+        let endpoint = endpoint(context, &node)?;
         let port = endpoint.get("plainNodePort").and_then(Value::as_u64);
         port.ok_or_else(|| endpoint.to_string())
     })?;
-    read_by_every_node(bench, u16::try_from(port)?)?;
-    give_an_address(bench, &edge)?;
+    read_by_every_node(context, u16::try_from(port)?)?;
+    give_an_address(context, &edge)?;
     let connect = wait_for("the address of the load balancer", LIMIT, || {
-        let endpoint = endpoint(bench, &edge)?;
+        let endpoint = endpoint(context, &edge)?;
         let connect = endpoint.get("plain").and_then(Value::as_str);
         connect
             .map(str::to_owned)
             .ok_or_else(|| endpoint.to_string())
     })?;
     ensure!(connect == format!("{BALANCED}:2181"), "{connect}");
-    bench.zke.kubectl.apply(bench.zke.namespace, &manifest())?;
-    bench.wait_objects("services", |services| {
+    context
+        .zke
+        .kubectl
+        .apply(context.zke.namespace, &manifest())?;
+    context.wait_objects("services", |services| {
         let names: Vec<String> = services.iter().map(pod_name).collect();
         !names.contains(&node) && !names.contains(&edge)
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    ensure!(uids(&bench.zke.pods()?) == before, "pods were restarted");
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    ensure!(uids(&context.zke.pods()?) == before, "pods were restarted");
     Ok(format!(
         "a client read through port {port} of each node, the status reported {connect}, no pod was restarted"
     ))
 }
 
-fn service(bench: &CheckContext<'_>, listener: &str) -> String {
-    format!("{}-listener-{listener}", bench.zke.name)
+fn service(context: &CheckContext<'_>, listener: &str) -> String {
+    format!("{}-listener-{listener}", context.zke.name)
 }
 
 /// What the status says about a Service; null while it says nothing.
-fn endpoint(bench: &CheckContext<'_>, service: &str) -> Result<Value, String> {
-    let object = bench.zke.get().map_err(|error| error.to_string())?;
+fn endpoint(context: &CheckContext<'_>, service: &str) -> Result<Value, String> {
+    let object = context.zke.get().map_err(|error| error.to_string())?;
     let all = object
         .pointer("/status/endpoints")
         .and_then(Value::as_array);
@@ -79,8 +82,8 @@ fn endpoint(bench: &CheckContext<'_>, service: &str) -> Result<Value, String> {
 }
 
 /// A client connects by the address of each node that has a server.
-fn read_by_every_node(bench: &CheckContext<'_>, port: u16) -> Result<()> {
-    for pod in bench.zke.pods()? {
+fn read_by_every_node(context: &CheckContext<'_>, port: u16) -> Result<()> {
+    for pod in context.zke.pods()? {
         let node = pod.pointer("/status/hostIP").and_then(Value::as_str);
         let node: IpAddr = node.context("a pod without a node")?.parse()?;
         let mut client = wait_for("a port of a node", LIMIT, || {
@@ -95,10 +98,10 @@ fn read_by_every_node(bench: &CheckContext<'_>, port: u16) -> Result<()> {
 }
 
 /// What a load balancer's controller writes.
-fn give_an_address(bench: &CheckContext<'_>, service: &str) -> Result<()> {
+fn give_an_address(context: &CheckContext<'_>, service: &str) -> Result<()> {
     let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": BALANCED }] } } });
     let status = status.to_string();
-    let namespace = bench.zke.namespace;
+    let namespace = context.zke.namespace;
     let words = ["patch", "service", service, "--namespace", namespace];
     let patch = [
         "--subresource",
@@ -108,7 +111,7 @@ fn give_an_address(bench: &CheckContext<'_>, service: &str) -> Result<()> {
         "--patch",
         &status,
     ];
-    bench
+    context
         .zke
         .kubectl
         .run(&[words.as_slice(), &patch].concat())?;

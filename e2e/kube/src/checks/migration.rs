@@ -47,18 +47,18 @@ enum MigrationScenario {
     SlowPod,
 }
 
-pub(super) fn there_and_back(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn there_and_back(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::jars()?,
         Origin::Bitnami,
         MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn dynamic_members(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::jars()?,
         Origin::Pravega,
         MigrationScenario::ThereAndBack,
@@ -66,36 +66,36 @@ pub(super) fn dynamic_members(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// The old leader's pod is unschedulable for a while, in the middle of the switch.
-pub(super) fn slow_old_leader(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn slow_old_leader(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::jars()?,
         Origin::Pravega,
         MigrationScenario::SlowPod,
     )
 }
 
-pub(super) fn with_tls(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn with_tls(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::jars()?,
         Origin::Stackable,
         MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn old_release(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn old_release(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::release_jars(apache::OLD_VERSION)?,
         Origin::Bitnami,
         MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn under_faults(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn under_faults(context: &CheckContext<'_>) -> Result<String> {
     run(
-        bench,
+        context,
         &apache::jars()?,
         Origin::Bitnami,
         MigrationScenario::WithFaults,
@@ -103,24 +103,24 @@ pub(super) fn under_faults(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 fn run(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     jars: &std::path::Path,
     origin: Origin,
     course: MigrationScenario,
 ) -> Result<String> {
-    let pods = bench.zke.pods()?;
+    let pods = context.zke.pods()?;
     let image = pods
         .first()
         .and_then(|pod| pod.pointer("/spec/containers/0/image"));
     let image = image.and_then(Value::as_str).context("no image")?;
-    let namespace = &format!("{}-migration", bench.zke.namespace);
-    let kubectl = bench.zke.kubectl;
+    let namespace = &format!("{}-migration", context.zke.namespace);
+    let kubectl = context.zke.kubectl;
     let zke = Zke {
         kubectl,
         namespace,
         name: "orders",
     };
-    let bench = &CheckContext { zke, ..*bench };
+    let context = &CheckContext { zke, ..*context };
     let jvm_flags = match course {
         MigrationScenario::WithFaults => SHORT_DNS_CACHE,
         MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => "",
@@ -131,15 +131,15 @@ fn run(
         jvm_flags,
     };
     let authority = old.create(kubectl, namespace, image)?;
-    let work = || migrate(bench, origin, authority.as_ref(), course);
+    let work = || migrate(context, origin, authority.as_ref(), course);
     let outcome = match origin {
         Origin::Stackable => stackable::with_listener(kubectl, namespace, work),
         Origin::Bitnami | Origin::Pravega => work(),
     };
     let outcome = outcome.map_err(|error| {
-        let events = plugin(bench, &["events", bench.zke.name]);
+        let events = plugin(context, &["events", context.zke.name]);
         let all_servers = "--selector=statefulset.kubernetes.io/pod-name";
-        let logs = bench
+        let logs = context
             .zke
             .run(&["logs", all_servers, "--prefix", "--tail=300"]);
         let [events, logs] = [events, logs].map(|text| text.unwrap_or_else(|e| e.to_string()));
@@ -150,7 +150,7 @@ fn run(
 }
 
 fn migrate(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     origin: Origin,
     authority: Option<&Authority>,
     course: MigrationScenario,
@@ -159,35 +159,35 @@ fn migrate(
         kubectl,
         namespace,
         name,
-    } = bench.zke;
+    } = context.zke;
     wait_for("the old servers", READY_LIMIT, || {
         let serves = |at| Ok(Client::connect(at, SESSION)?.close()?);
-        old_servers(bench, origin)
+        old_servers(context, origin)
             .and_then(|servers| servers.into_iter().try_for_each(serves))
             .map_err(|error| error.to_string())
     })?;
-    bench.progress.say("the old servers serve");
+    context.progress.say("the old servers serve");
     if course == MigrationScenario::SlowPod {
-        follow(bench, origin, authority)?;
-        return slow_pod::switch(bench, origin);
+        follow(context, origin, authority)?;
+        return slow_pod::switch(context, origin);
     }
     let owner = Owner::of(kubectl, namespace, origin)?;
     let service = connect::service(kubectl, namespace, origin.service(), origin.client_port())?;
     let lock = LockClients::start(service)?;
     let ca_file = NamedTempFile::new()?;
     let ca = authority.map(|ca| fs::write(&ca_file, &ca.pem).map(|()| ca_file.path()));
-    let locks = LibraryClients::start_trusting(bench.progress, service, ca.transpose()?)?;
+    let locks = LibraryClients::start_trusting(context.progress, service, ca.transpose()?)?;
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
-    let moved = follow(bench, origin, authority).and_then(|()| match course {
+    let moved = follow(context, origin, authority).and_then(|()| match course {
         MigrationScenario::WithFaults => {
-            kills::during(bench, || switch(bench, origin, &owner, course))
+            kills::during(context, || switch(context, origin, &owner, course))
         }
         MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => {
-            switch(bench, origin, &owner, course).map(|()| Vec::new())
+            switch(context, origin, &owner, course).map(|()| Vec::new())
         }
     });
-    let ended = moved.and_then(|kills| finish(bench, origin, &owner, &load).map(|()| kills));
+    let ended = moved.and_then(|kills| finish(context, origin, &owner, &load).map(|()| kills));
     let pauses = load.pauses_since(began);
     let written = load.finish()?;
     let kills = ended?;
@@ -201,14 +201,18 @@ fn migrate(
         "only {faults} faults"
     );
 
-    let pods = bench.zke.pods()?;
+    let pods = context.zke.pods()?;
     let servers = pods.iter().map(|pod| connect::pod(pod, CLIENT_PORT));
     for tree in equal_trees(&servers.collect::<Result<Vec<_>>>()?)? {
         let lost = written.keys().find(|path| !tree.contains_key(*path));
         ensure!(lost.is_none(), "{lost:?} is lost");
     }
-    refused(bench, &["migrate", name, "--back", "--yes"], "is finished")?;
-    admission_policy_survives_recreation(bench, origin, &owner)?;
+    refused(
+        context,
+        &["migrate", name, "--back", "--yes"],
+        "is finished",
+    )?;
+    admission_policy_survives_recreation(context, origin, &owner)?;
     Ok(format!(
         "{} writes, {apart}; {others}, ours {turns}; {faults} faults",
         written.len()
@@ -218,15 +222,15 @@ fn migrate(
 /// Deletes the `ZkEnsemble` and creates it again after the old StatefulSet is gone. The old headless Service must still
 /// route to the new servers, and the old servers must still be denied admission.
 fn admission_policy_survives_recreation(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     origin: Origin,
     owner: &Owner<'_>,
 ) -> Result<()> {
-    let zke = &bench.zke;
+    let zke = &context.zke;
     let object = zke.get()?;
     zke.run(&["delete", "zke", zke.name, "--cascade=foreground"])?;
     restore(zke, &[object])?;
-    bench.wait_healthy(3)?;
+    context.wait_healthy(3)?;
     let selector = format!(
         "--selector=kubernetes.io/service-name={}",
         origin.headless()
@@ -245,14 +249,14 @@ fn admission_policy_survives_recreation(
         },
     )?;
     owner.recreates()?;
-    stays_stopped(bench, origin)
+    stays_stopped(context, origin)
 }
 
 /// Where the old servers take clients.
-fn old_servers(bench: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
+fn old_servers(context: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
     let pod = |ordinal| {
-        bench.zke.kubectl.get(
-            bench.zke.namespace,
+        context.zke.kubectl.get(
+            context.zke.namespace,
             &["pod", &format!("{}-{ordinal}", origin.set())],
         )
     };
@@ -274,18 +278,18 @@ fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
 }
 
 /// Creates the ensemble, which follows the old one and changes nothing of it.
-fn follow(bench: &CheckContext<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
+fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
         name,
-    } = bench.zke;
+    } = context.zke;
     let old = || -> Result<Option<Value>> {
         let found = kubectl.get(namespace, &["statefulset", origin.set()])?;
         Ok(found.pointer("/metadata/generation").cloned())
     };
     let before = old()?;
-    let plan = plugin(bench, &["migrate", "plan", origin.set(), "--name", name])?;
+    let plan = plugin(context, &["migrate", "plan", origin.set(), "--name", name])?;
     let mut manifests: Vec<Value> = serde_saphyr::from_multiple(&plan)?;
     let manifest = manifests.remove(0);
     ensure!(
@@ -300,12 +304,12 @@ fn follow(bench: &CheckContext<'_>, origin: Origin, authority: Option<&Authority
         kubectl.apply(namespace, policy)?;
     }
     match authority {
-        Some(authority) => follow_with_tls(bench, origin, authority, manifest)?,
+        Some(authority) => follow_with_tls(context, origin, authority, manifest)?,
         None => drop(kubectl.apply(namespace, &manifest)?),
     }
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let preview = wait_for("a preview without blockers", READY_LIMIT, || {
-        plugin(bench, &["migrate", name, "--dry-run"]).map_err(|error| error.to_string())
+        plugin(context, &["migrate", name, "--dry-run"]).map_err(|error| error.to_string())
     })?;
     for part in [
         &format!("{}-2: server 3", origin.set()),
@@ -314,7 +318,7 @@ fn follow(bench: &CheckContext<'_>, origin: Origin, authority: Option<&Authority
     ] {
         ensure!(preview.contains(part), "no {part:?} in {preview}");
     }
-    let status = plugin(bench, &["status", name])?;
+    let status = plugin(context, &["status", name])?;
     ensure!(!status.contains("no leader"), "{status}");
     ensure!(old()? == before, "the old StatefulSet was changed");
     Ok(())
@@ -322,7 +326,7 @@ fn follow(bench: &CheckContext<'_>, origin: Origin, authority: Option<&Authority
 
 /// Creates the ensemble with a certificate of the old CA. The preview names what the certificate lacks.
 fn follow_with_tls(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     origin: Origin,
     authority: &Authority,
     mut manifest: Value,
@@ -331,7 +335,7 @@ fn follow_with_tls(
         kubectl,
         namespace,
         name,
-    } = bench.zke;
+    } = context.zke;
     let pods_of = |service: &str| format!("*.{service}.{namespace}.svc.cluster.local");
     let mut names = vec![pods_of(&format!("{name}-peers"))];
     kubectl.apply(
@@ -349,13 +353,13 @@ fn follow_with_tls(
         json!(origin.client_port()),
     )?;
     kubectl.apply(namespace, &manifest)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     refused(
-        bench,
+        context,
         &["migrate", name, "--yes"],
         "the switch cannot begin",
     )?;
-    let blockers = bench
+    let blockers = context
         .zke
         .get()?
         .pointer("/status/migration/blockers")
@@ -388,45 +392,45 @@ fn follow_with_tls(
 
 /// There, back, and there again.
 fn switch(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     origin: Origin,
     owner: &Owner<'_>,
     course: MigrationScenario,
 ) -> Result<()> {
     let go = |options: &[&str]| {
-        let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
-        let said = plugin(bench, &[&words[..], options].concat())?;
-        bench.progress.say(said);
+        let words = ["migrate", context.zke.name, "--yes", "--timeout-s", "900"];
+        let said = plugin(context, &[&words[..], options].concat())?;
+        context.progress.say(said);
         anyhow::Ok(())
     };
     go(&[])?;
-    ensure!(old_servers(bench, origin).is_err(), "the old servers run");
-    old_pods_are_refused(bench, origin)?;
+    ensure!(old_servers(context, origin).is_err(), "the old servers run");
+    old_pods_are_refused(context, origin)?;
     let deletion = [
         "delete",
         "zke",
-        bench.zke.name,
+        context.zke.name,
         "--dry-run=server",
         "--namespace",
-        bench.zke.namespace,
+        context.zke.namespace,
     ];
-    let deletion = bench
+    let deletion = context
         .zke
         .kubectl
         .run(&deletion)
         .unwrap_or_else(|error| format!("{error:#}"));
     ensure!(deletion.contains("no server would be left"), "{deletion}");
     owner.reverts()?;
-    stays_stopped(bench, origin)?;
-    kubernetes_keeps_the_endpoints(bench, origin, "orders-voter-")?;
+    stays_stopped(context, origin)?;
+    kubernetes_keeps_the_endpoints(context, origin, "orders-voter-")?;
     if (origin, course) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
         // The middle server cannot leave last, so one old and one new server must form a quorum under a new leader.
-        plugin(bench, &["transfer", bench.zke.name, "--to", "2"])?;
+        plugin(context, &["transfer", context.zke.name, "--to", "2"])?;
     }
     go(&["--back"])?;
-    kubernetes_keeps_the_endpoints(bench, origin, origin.set())?;
+    kubernetes_keeps_the_endpoints(context, origin, origin.set())?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
-        let preview = plugin(bench, &["migrate", bench.zke.name, "--dry-run"]);
+        let preview = plugin(context, &["migrate", context.zke.name, "--dry-run"]);
         let preview = preview.map_err(|error| error.to_string())?;
         preview.contains(", leader, ").then_some(()).ok_or(preview)
     })?;
@@ -435,7 +439,7 @@ fn switch(
 
 /// The old client Service has three endpoints, all pods of this prefix. Only those of Kubernetes name their pod.
 fn kubernetes_keeps_the_endpoints(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     origin: Origin,
     prefix: &str,
 ) -> Result<()> {
@@ -445,7 +449,7 @@ fn kubernetes_keeps_the_endpoints(
     }
     let Zke {
         kubectl, namespace, ..
-    } = bench.zke;
+    } = context.zke;
     let selector = format!("--selector=kubernetes.io/service-name={}", origin.service());
     let output = "--output=jsonpath={range .items[*].endpoints[*]}{.targetRef.name},{end}";
     let words = [
@@ -465,10 +469,10 @@ fn kubernetes_keeps_the_endpoints(
 }
 
 /// Asks for each old pod as its StatefulSet would.
-fn old_pods_are_refused(bench: &CheckContext<'_>, origin: Origin) -> Result<()> {
+fn old_pods_are_refused(context: &CheckContext<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
-    } = bench.zke;
+    } = context.zke;
     let old = kubectl.get(namespace, &["statefulset", origin.set()])?;
     let create = |name: String| {
         kubectl.would_create(&json!({
@@ -491,11 +495,11 @@ fn old_pods_are_refused(bench: &CheckContext<'_>, origin: Origin) -> Result<()> 
 }
 
 /// Waits until the operator has scaled the old StatefulSet down again, and checks that no old pod exists meanwhile.
-fn stays_stopped(bench: &CheckContext<'_>, origin: Origin) -> Result<()> {
+fn stays_stopped(context: &CheckContext<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
-    } = bench.zke;
-    bench
+    } = context.zke;
+    context
         .progress
         .wait("the old StatefulSet to be scaled down", READY_LIMIT, || {
             let set = kubectl.get(namespace, &["statefulset", origin.set()])?;
@@ -518,17 +522,22 @@ fn stays_stopped(bench: &CheckContext<'_>, origin: Origin) -> Result<()> {
 
 /// Ends the migration. The owner recreates the old StatefulSet, and is then retired by the printed commands. The old
 /// Service goes on.
-fn finish(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>, load: &Load) -> Result<()> {
+fn finish(
+    context: &CheckContext<'_>,
+    origin: Origin,
+    owner: &Owner<'_>,
+    load: &Load,
+) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
         name,
-    } = bench.zke;
+    } = context.zke;
     let printed = plugin(
-        bench,
+        context,
         &["migrate", name, "--finish", "--yes", "--timeout-s", "180"],
     )?;
-    old_pods_are_refused(bench, origin)?;
+    old_pods_are_refused(context, origin)?;
     kubectl.run(&[
         "delete",
         "statefulset",
@@ -537,7 +546,7 @@ fn finish(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>, load: &Lo
         namespace,
     ])?;
     owner.recreates()?;
-    stays_stopped(bench, origin)?;
+    stays_stopped(context, origin)?;
     for command in printed
         .lines()
         .filter_map(|line| line.strip_prefix("kubectl "))
@@ -555,8 +564,8 @@ fn finish(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>, load: &Lo
         !left.contains(origin.set()),
         "{left} are left after\n{printed}"
     );
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let object = bench.zke.get()?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let object = context.zke.get()?;
     let members = object
         .pointer("/status/membership/lines")
         .context("no members")?;

@@ -25,73 +25,73 @@ const CLAIMS: usize = 6;
 
 const USERS_SECRET: &str = "users-quorate-files";
 
-pub(super) fn with_retained_volumes(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("retain", |bench| run(bench, "Retain"))
+pub(super) fn with_retained_volumes(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("retain", |context| run(context, "Retain"))
 }
 
-pub(super) fn with_deleted_volumes(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("delete", |bench| run(bench, "Delete"))
+pub(super) fn with_deleted_volumes(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("delete", |context| run(context, "Delete"))
 }
 
 /// Deletes the operator's Lease and key. A change of the members then shows that it can still log in to the servers.
-pub(super) fn in_the_operators_namespace(bench: &CheckContext<'_>) -> Result<String> {
-    with_lock(&bench.zke, |_| {
+pub(super) fn in_the_operators_namespace(context: &CheckContext<'_>) -> Result<String> {
+    with_lock(&context.zke, |_| {
         for object in [
             "lease/quorate-quorate-operator",
             "secret/quorate-quorate-operator-key",
         ] {
             for verb in [["delete", "--wait=false"], ["wait", "--for=create"]] {
                 let target = [object, "--timeout=2m", "--namespace", OPERATOR_NAMESPACE];
-                bench.zke.kubectl.run(&[&verb[..], &target].concat())?;
+                context.zke.kubectl.run(&[&verb[..], &target].concat())?;
             }
-            bench.delete_all("poddisruptionbudgets", &[])?;
+            context.delete_all("poddisruptionbudgets", &[])?;
         }
         for voters in [5, 3] {
-            bench
+            context
                 .zke
                 .patch(&json!({ "voters": { "replicas": voters } }))?;
-            bench.wait_healthy(voters)?;
+            context.wait_healthy(voters)?;
         }
         Ok(())
     })
 }
 
-fn run(bench: &CheckContext<'_>, policy: &str) -> Result<String> {
-    let (zke, retains) = (&bench.zke, policy == "Retain");
-    let manifest = create(bench, policy)?;
+fn run(context: &CheckContext<'_>, policy: &str) -> Result<String> {
+    let (zke, retains) = (&context.zke, policy == "Retain");
+    let manifest = create(context, policy)?;
     let figures = with_lock(zke, |holder| {
-        delete_around_the_pods(bench, holder, &manifest)?;
-        delete_the_pods(bench, holder)?;
+        delete_around_the_pods(context, holder, &manifest)?;
+        delete_the_pods(context, holder)?;
         if retains {
-            survives(bench, holder, "the ZkEnsemble", || {
-                bench.replacing("pods", || {
+            survives(context, holder, "the ZkEnsemble", || {
+                context.replacing("pods", || {
                     zke.run(&["delete", "zke", zke.name])?;
-                    bench.apply_ready(&manifest)
+                    context.apply_ready(&manifest)
                 })
             })?;
         }
-        delete_the_claims(bench).context("all claims")?;
-        survives(bench, holder, "the CA", || delete_secret(bench, "ca"))?;
+        delete_the_claims(context).context("all claims")?;
+        survives(context, holder, "the CA", || delete_secret(context, "ca"))?;
         zke.patch(&json!({ "voters": { "replicas": 1 } }))?;
-        bench.wait_objects("pods", |pods| pods.len() == PODS - 2)?;
+        context.wait_objects("pods", |pods| pods.len() == PODS - 2)?;
         let left = if retains { CLAIMS } else { 2 };
-        bench.wait_objects("pvc", |claims| voter_claims(claims).len() == left)
+        context.wait_objects("pvc", |claims| voter_claims(claims).len() == left)
     })?;
     zke.run(&["delete", "zke", zke.name])?;
-    bench.wait_objects("pods,statefulsets", <[Value]>::is_empty)?;
+    context.wait_objects("pods,statefulsets", <[Value]>::is_empty)?;
     let left = if retains { CLAIMS } else { 0 };
-    bench.wait_objects("pvc", |claims| voter_claims(claims).len() == left)?;
+    context.wait_objects("pvc", |claims| voter_claims(claims).len() == left)?;
     zke.run(&["delete", "storageclass", zke.namespace])?;
     Ok(figures)
 }
 
 /// Creates an ensemble that has every kind of object, and returns its manifest. Its StorageClass is named after the
 /// namespace.
-fn create(bench: &CheckContext<'_>, policy: &str) -> Result<Value> {
-    make_class(bench.zke.kubectl, bench.zke.namespace)?;
-    create_volume(bench)?;
-    create_users(bench)?;
-    let mut manifest = with_observers(&zones(bench)?, 1)?;
+fn create(context: &CheckContext<'_>, policy: &str) -> Result<Value> {
+    make_class(context.zke.kubectl, context.zke.namespace)?;
+    create_volume(context)?;
+    create_users(context)?;
+    let mut manifest = with_observers(&zones(context)?, 1)?;
     for (field, value) in [
         (
             "volumes",
@@ -99,7 +99,7 @@ fn create(bench: &CheckContext<'_>, policy: &str) -> Result<Value> {
         ),
         (
             "voters/storage/storageClassName",
-            json!(bench.zke.namespace),
+            json!(context.zke.namespace),
         ),
         ("voters/logStorage", json!({ "size": "1Gi" })),
         ("auth", json!({ "usersSecretName": USERS_SECRET })),
@@ -109,12 +109,12 @@ fn create(bench: &CheckContext<'_>, policy: &str) -> Result<Value> {
     ] {
         set(&mut manifest, &format!("/spec/{field}"), value)?;
     }
-    bench.apply_ready(&manifest)?;
-    bench.wait_healthy(PODS)?;
+    context.apply_ready(&manifest)?;
+    context.wait_healthy(PODS)?;
     Ok(manifest)
 }
 
-fn create_users(bench: &CheckContext<'_>) -> Result<()> {
+fn create_users(context: &CheckContext<'_>) -> Result<()> {
     let words = [
         "create",
         "secret",
@@ -122,7 +122,7 @@ fn create_users(bench: &CheckContext<'_>) -> Result<()> {
         USERS_SECRET,
         "--from-literal=solr=pw",
     ];
-    bench.zke.run(&words).map(drop)
+    context.zke.run(&words).map(drop)
 }
 
 /// Returns the UIDs of the voters' claims that are not being deleted.
@@ -135,20 +135,20 @@ fn voter_claims(claims: &[Value]) -> BTreeSet<String> {
 
 /// Runs `deletion`. The ensemble must then become healthy on the same claims, and accept writes.
 fn survives(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     holder: &LockHolder<'_>,
     what: &str,
     deletion: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
-    bench
+    context
         .progress
-        .say(format!("{}: deleting {what}", bench.zke.namespace));
-    let before = voter_claims(&bench.zke.objects("pvc")?);
-    let healed = deletion().and_then(|()| bench.wait_healthy(PODS));
+        .say(format!("{}: deleting {what}", context.zke.namespace));
+    let before = voter_claims(&context.zke.objects("pvc")?);
+    let healed = deletion().and_then(|()| context.wait_healthy(PODS));
     healed
         .and_then(|()| holder.wait_for_write())
         .with_context(|| what.to_owned())?;
-    let after = voter_claims(&bench.zke.objects("pvc")?);
+    let after = voter_claims(&context.zke.objects("pvc")?);
     ensure!(
         after == before && after.len() == CLAIMS,
         "{what}: a claim was deleted"
@@ -156,10 +156,10 @@ fn survives(
     Ok(())
 }
 
-fn delete_secret(bench: &CheckContext<'_>, suffix: &str) -> Result<()> {
-    let secret = format!("secret/{}-{suffix}", bench.zke.name);
-    bench.zke.run(&["delete", &secret, "--wait=false"])?;
-    bench
+fn delete_secret(context: &CheckContext<'_>, suffix: &str) -> Result<()> {
+    let secret = format!("secret/{}-{suffix}", context.zke.name);
+    context.zke.run(&["delete", &secret, "--wait=false"])?;
+    context
         .zke
         .run(&["wait", &secret, "--for=create", "--timeout=2m"])
         .map(drop)
@@ -167,14 +167,14 @@ fn delete_secret(bench: &CheckContext<'_>, suffix: &str) -> Result<()> {
 
 /// The deletions that must not restart a server.
 fn delete_around_the_pods(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     holder: &LockHolder<'_>,
     manifest: &Value,
 ) -> Result<()> {
-    let zke = &bench.zke;
+    let zke = &context.zke;
     let before = zke.instances()?;
     let check = |what: &str, deletion: &dyn Fn() -> Result<()>| {
-        survives(bench, holder, what, deletion)?;
+        survives(context, holder, what, deletion)?;
         ensure!(zke.instances()? == before, "{what}: a server was restarted");
         Ok(())
     };
@@ -189,47 +189,49 @@ fn delete_around_the_pods(
         "poddisruptionbudgets",
         "networkpolicies",
     ] {
-        check(kinds, &|| bench.delete_all(kinds, &[]))?;
+        check(kinds, &|| context.delete_all(kinds, &[]))?;
     }
     make_class(zke.kubectl, zke.namespace)?;
-    check("the certificate", &|| delete_secret(bench, "tls"))?;
+    check("the certificate", &|| delete_secret(context, "tls"))?;
     check("the users' Secret", &|| {
         zke.run(&["delete", "secret", USERS_SECRET])?;
-        let message = bench.wait_condition("Degraded", "ContainerNotCreated")?;
+        let message = context.wait_condition("Degraded", "ContainerNotCreated")?;
         ensure!(message.contains(USERS_SECRET), "{message}");
-        bench.wait_condition("DisruptionSafe", "False")?;
-        create_users(bench)
+        context.wait_condition("DisruptionSafe", "False")?;
+        create_users(context)
     })?;
     check("the StatefulSets without their pods", &|| {
-        bench.delete_all("statefulsets", &["--cascade=orphan"])
+        context.delete_all("statefulsets", &["--cascade=orphan"])
     })?;
     check("the ZkEnsemble without its objects", &|| {
         zke.run(&["delete", "zke", zke.name, "--cascade=orphan"])?;
-        bench.apply_ready(manifest)
+        context.apply_ready(manifest)
     })
 }
 
 /// The deletions that stop all voters.
-fn delete_the_pods(bench: &CheckContext<'_>, holder: &LockHolder<'_>) -> Result<()> {
-    let zke = &bench.zke;
-    survives(bench, holder, "all pods", || bench.delete_all("pods", &[]))?;
-    survives(bench, holder, "the StatefulSets", || {
-        bench.replacing("pods", || bench.delete_all("statefulsets", &[]))
+fn delete_the_pods(context: &CheckContext<'_>, holder: &LockHolder<'_>) -> Result<()> {
+    let zke = &context.zke;
+    survives(context, holder, "all pods", || {
+        context.delete_all("pods", &[])
+    })?;
+    survives(context, holder, "the StatefulSets", || {
+        context.replacing("pods", || context.delete_all("statefulsets", &[]))
     })?;
     survives(
-        bench,
+        context,
         holder,
         "the voters, by scaling their StatefulSet",
         || {
             // An active operator may undo the scaling before any pod is deleted.
             zke.patch(&json!({ "suspend": true }))?;
-            bench.wait_condition("Progressing", "Suspended")?;
+            context.wait_condition("Progressing", "Suspended")?;
             zke.run(&[
                 "scale",
                 &format!("statefulset/{}-voter", zke.name),
                 "--replicas=0",
             ])?;
-            bench.wait_objects("pods", |pods| {
+            context.wait_objects("pods", |pods| {
                 pods.iter().all(|pod| role(pod) != Some("voter"))
             })?;
             zke.patch(&json!({ "suspend": false }))
@@ -238,8 +240,8 @@ fn delete_the_pods(bench: &CheckContext<'_>, holder: &LockHolder<'_>) -> Result<
 }
 
 /// Deletes the claims of all voters, and saves the data with the rolling restart that the status advises.
-fn delete_the_claims(bench: &CheckContext<'_>) -> Result<()> {
-    let zke = &bench.zke;
+fn delete_the_claims(context: &CheckContext<'_>) -> Result<()> {
+    let zke = &context.zke;
     let before = voter_claims(&zke.objects("pvc")?);
     zke.run(&[
         "delete",
@@ -247,9 +249,9 @@ fn delete_the_claims(bench: &CheckContext<'_>) -> Result<()> {
         "--selector=quorate.dev/role=voter",
         "--wait=false",
     ])?;
-    bench.wait_condition("Degraded", "VolumesDeleted")?;
-    bench.wait_condition("DisruptionSafe", "False")?;
-    plugin(bench, &["restart", zke.name])?;
-    bench.wait_objects("pvc", |claims| uids(claims).is_disjoint(&before))?;
-    bench.wait_healthy(PODS)
+    context.wait_condition("Degraded", "VolumesDeleted")?;
+    context.wait_condition("DisruptionSafe", "False")?;
+    plugin(context, &["restart", zke.name])?;
+    context.wait_objects("pvc", |claims| uids(claims).is_disjoint(&before))?;
+    context.wait_healthy(PODS)
 }

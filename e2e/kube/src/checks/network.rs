@@ -16,25 +16,25 @@ use crate::zke::uids;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Switches it on and off again; no pod is restarted for it.
-pub(super) fn policy_comes_and_goes(bench: &CheckContext<'_>) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = uids(&bench.zke.pods()?);
+pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let before = uids(&context.zke.pods()?);
     let monitoring = json!({
         "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": "monitoring" } },
     });
     let mut wanted = manifest();
     let access = json!({ "metricsFrom": [monitoring] });
     set(&mut wanted, "/spec/networkPolicy", access)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
     let policy = wait_for("the NetworkPolicy", LIMIT, || {
-        let found = policies(bench).map_err(|error| error.to_string())?;
+        let found = policies(context).map_err(|error| error.to_string())?;
         found.into_iter().next().ok_or_else(|| "none".to_owned())
     })?;
     let at = |pointer: &str| policy.pointer(pointer).cloned().unwrap_or_default();
     for (pointer, expected) in [
         (
             "/spec/podSelector/matchLabels/quorate.dev~1ensemble",
-            json!(bench.zke.name),
+            json!(context.zke.name),
         ),
         ("/spec/policyTypes", json!(["Ingress"])),
         (
@@ -58,16 +58,19 @@ pub(super) fn policy_comes_and_goes(bench: &CheckContext<'_>) -> Result<String> 
             at(pointer)
         );
     }
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &manifest())?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    context
+        .zke
+        .kubectl
+        .apply(context.zke.namespace, &manifest())?;
     wait_for("the NetworkPolicy to go", LIMIT, || {
-        let left = policies(bench).map_err(|error| error.to_string())?.len();
+        let left = policies(context).map_err(|error| error.to_string())?.len();
         (left == 0)
             .then_some(())
             .ok_or_else(|| format!("{left} left"))
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    ensure!(uids(&bench.zke.pods()?) == before, "pods were restarted");
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    ensure!(uids(&context.zke.pods()?) == before, "pods were restarted");
     Ok(
         "the object came as wanted and went, no pod was restarted; enforcement is not tested"
             .to_owned(),
@@ -75,10 +78,10 @@ pub(super) fn policy_comes_and_goes(bench: &CheckContext<'_>) -> Result<String> 
 }
 
 /// The policies of the ensemble.
-fn policies(bench: &CheckContext<'_>) -> Result<Vec<Value>> {
-    let selector = format!("quorate.dev/ensemble={}", bench.zke.name);
+fn policies(context: &CheckContext<'_>) -> Result<Vec<Value>> {
+    let selector = format!("quorate.dev/ensemble={}", context.zke.name);
     let words = ["networkpolicies", "--selector", &selector];
-    let list = bench.zke.kubectl.get(bench.zke.namespace, &words)?;
+    let list = context.zke.kubectl.get(context.zke.namespace, &words)?;
     let items = list.pointer("/items").and_then(Value::as_array);
     Ok(items.cloned().unwrap_or_default())
 }

@@ -33,11 +33,11 @@ const WARM_LIMIT: Duration = Duration::from_secs(40);
 const SAID_LIMIT: Duration = Duration::from_secs(60);
 
 /// The leader's node goes, and then another one.
-pub(super) fn node_is_lost(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
+pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
     let mut said = Vec::new();
     for of_leader in [true, false] {
-        let node = victim(bench, of_leader)?;
+        let node = victim(context, of_leader)?;
         let name = if of_leader {
             "the leader's"
         } else {
@@ -49,34 +49,34 @@ pub(super) fn node_is_lost(bench: &CheckContext<'_>) -> Result<String> {
             "/lost-follower"
         };
         let figures =
-            lose(bench, &node, base).with_context(|| format!("{name} node {}", node.name))?;
+            lose(context, &node, base).with_context(|| format!("{name} node {}", node.name))?;
         said.push(format!("{name} node: {figures}"));
     }
     Ok(said.join("\n      "))
 }
 
 /// The leader's zone goes, with its voter and its two observers of six.
-pub(super) fn zone_with_observers_is_lost(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let wanted = with_observers(&zones(bench)?, 6)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let node = victim(bench, true)?;
-    let figures = lose(bench, &node, "/lost-zone")?;
-    let object = bench.zke.get()?;
+pub(super) fn zone_with_observers_is_lost(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let wanted = with_observers(&zones(context)?, 6)?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let node = victim(context, true)?;
+    let figures = lose(context, &node, "/lost-zone")?;
+    let object = context.zke.get()?;
     let serve = object.pointer("/status/observers/readyReplicas");
     ensure!(
         serve == Some(&Value::from(6)),
         "of six observers {serve:?} serve"
     );
-    as_before(bench)?;
+    as_before(context)?;
     Ok(format!("the zone of {}: {figures}", node.name))
 }
 
 /// Fails on a cluster that the harness has not created, because it cannot take its nodes away.
-pub(super) fn ensure_own_cluster(bench: &CheckContext<'_>) -> Result<()> {
+pub(super) fn ensure_own_cluster(context: &CheckContext<'_>) -> Result<()> {
     ensure!(
-        foreign_kubeconfig(bench.layout).is_none(),
+        foreign_kubeconfig(context.layout).is_none(),
         "node outages need the harness's own cluster"
     );
     Ok(())
@@ -84,13 +84,13 @@ pub(super) fn ensure_own_cluster(bench: &CheckContext<'_>) -> Result<()> {
 
 /// Waits until no node of the harness's cluster has the taint of an outage. An ensemble is ready again before
 /// Kubernetes removes that taint, and until then new pods avoid the node.
-pub(super) fn wait_nodes_recovered(bench: &CheckContext<'_>) -> Result<()> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(super) fn wait_nodes_recovered(context: &CheckContext<'_>) -> Result<()> {
+    if foreign_kubeconfig(context.layout).is_some() {
         return Ok(());
     }
     let output = "--output=jsonpath={.items[*].spec.taints[*].key}";
-    bench.progress.wait("the nodes", READY_LIMIT, || {
-        let taints = bench.zke.kubectl.run(&["get", "nodes", output])?;
+    context.progress.wait("the nodes", READY_LIMIT, || {
+        let taints = context.zke.kubectl.run(&["get", "nodes", output])?;
         if taints.contains("/unreachable") || taints.contains("/not-ready") {
             return Ok(PollResult::Waiting(format!("tainted with {taints}")));
         }
@@ -99,11 +99,14 @@ pub(super) fn wait_nodes_recovered(bench: &CheckContext<'_>) -> Result<()> {
 }
 
 /// A node with or without the leader, and not the one in which this program runs.
-pub(super) fn victim(bench: &CheckContext<'_>, of_leader: bool) -> Result<Node> {
-    let usable: Vec<Node> = bench.layout.nodes().into_iter().skip(1).collect();
+pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node> {
+    let usable: Vec<Node> = context.layout.nodes().into_iter().skip(1).collect();
     wait_for("a leader on the right node", READY_LIMIT, || {
-        let leader = bench.zke.leader_pod().map_err(|error| error.to_string())?;
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let leader = context
+            .zke
+            .leader_pod()
+            .map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let of = |pod: &Value| pod.pointer("/spec/nodeName")?.as_str().map(str::to_owned);
         let leads = pods.iter().find(|pod| pod_name(pod) == leader).and_then(of);
         let node = usable
@@ -113,19 +116,19 @@ pub(super) fn victim(bench: &CheckContext<'_>, of_leader: bool) -> Result<Node> 
             return Ok(node.clone());
         }
         // It leads where this program runs: another pod is asked to.
-        replace(bench, &leader).map_err(|error| error.to_string())?;
+        replace(context, &leader).map_err(|error| error.to_string())?;
         Err(format!("{leader} leads"))
     })
 }
 
-fn lose(bench: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
-    let load = Load::start(bench.service()?, base, WRITERS)?;
+fn lose(context: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
+    let load = Load::start(context.service()?, base, WRITERS)?;
     load.wait_more(WARM, WARM_LIMIT)?;
     let began = Instant::now();
-    let gone = node_outage::NodeOutage::new(bench.layout, node)?;
+    let gone = node_outage::NodeOutage::new(context.layout, node)?;
     load.wait_more(WARM, WARM_LIMIT)?;
     wait_for("the conditions to say so", SAID_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let status = |kind| {
             let status = condition(&object, kind).and_then(|c| c.get("status"));
             status
@@ -146,12 +149,12 @@ fn lose(bench: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
     let gap = load.longest_gap_since(began);
     let back = Instant::now();
     gone.comes_back()?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let healed = back.elapsed();
     load.wait_more(WARM, WARM_LIMIT)?;
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     Ok(format!(
         "longest write gap {:.1} s, all three voters {:.0} s after it was back, {} acknowledged writes, all \

@@ -31,10 +31,10 @@ const GONE_LIMIT: Duration = Duration::from_secs(90);
 pub(super) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Six over three zones, then 9, 3 and 5 by `kubectl scale`, a zone without and with them again, and none.
-pub(super) fn observers_come_and_go(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
-    let voters = voters(bench)?;
-    let load = Load::start(bench.service()?, "/observed", WRITERS)?;
+pub(super) fn observers_come_and_go(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
+    let voters = voters(context)?;
+    let load = Load::start(context.service()?, "/observed", WRITERS)?;
     let began = Instant::now();
     let mut said = Vec::new();
     let mut step = |name: &str, run: &dyn Fn() -> Result<()>| -> Result<()> {
@@ -45,38 +45,38 @@ pub(super) fn observers_come_and_go(bench: &CheckContext<'_>) -> Result<String> 
     };
     step("6 over three zones", &|| {
         let wanted = with_observers(&zones, 6)?;
-        bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-        spread(bench, &zones, [2, 2, 2])
+        context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+        spread(context, &zones, [2, 2, 2])
     })?;
     step("clients of a zone stay in it", &|| {
-        stay_in_zone(bench, zones.iter().zip([2, 2, 2]))
+        stay_in_zone(context, zones.iter().zip([2, 2, 2]))
     })?;
     step("each page shows the zones of all", &|| {
-        zones_are_shown(bench, &zones)
+        zones_are_shown(context, &zones)
     })?;
     step("9 by kubectl scale", &|| {
-        scale(bench, 9)?;
-        spread(bench, &zones, [3, 3, 3])
+        scale(context, 9)?;
+        spread(context, &zones, [3, 3, 3])
     })?;
     step("3 by kubectl scale", &|| {
-        scale(bench, 3)?;
-        spread(bench, &zones, [1, 1, 1])
+        scale(context, 3)?;
+        spread(context, &zones, [1, 1, 1])
     })?;
     step("5 by kubectl scale", &|| {
-        scale(bench, 5)?;
-        spread(bench, &zones, [2, 2, 1])
+        scale(context, 5)?;
+        spread(context, &zones, [2, 2, 1])
     })?;
     step("a zone is emptied and comes back", &|| {
-        empty_a_zone(bench, &zones)
+        empty_a_zone(context, &zones)
     })?;
     let gap = load.longest_gap_since(began);
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
-    step("none", &|| no_observers(bench))?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
+    step("none", &|| no_observers(context))?;
     ensure!(
-        self::voters(bench)? == voters,
+        self::voters(context)? == voters,
         "voters were restarted: {voters:?}"
     );
     Ok(format!(
@@ -91,8 +91,8 @@ pub(super) fn observers_come_and_go(bench: &CheckContext<'_>) -> Result<String> 
 pub(super) type Zones = BTreeMap<String, String>;
 
 /// Finds them.
-pub(super) fn zones(bench: &CheckContext<'_>) -> Result<Zones> {
-    let nodes = bench.zke.kubectl.get(bench.zke.namespace, &["nodes"])?;
+pub(super) fn zones(context: &CheckContext<'_>) -> Result<Zones> {
+    let nodes = context.zke.kubectl.get(context.zke.namespace, &["nodes"])?;
     let nodes = nodes.pointer("/items").and_then(Value::as_array);
     let zones: Zones = nodes
         .into_iter()
@@ -107,8 +107,8 @@ pub(super) fn zones(bench: &CheckContext<'_>) -> Result<Zones> {
 }
 
 /// Uids of the voters' pods.
-fn voters(bench: &CheckContext<'_>) -> Result<BTreeSet<String>> {
-    let pods = bench.zke.pods()?;
+fn voters(context: &CheckContext<'_>) -> Result<BTreeSet<String>> {
+    let pods = context.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
     Ok(voters.filter_map(uid).map(str::to_owned).collect())
 }
@@ -122,19 +122,19 @@ pub(super) fn with_observers(zones: &Zones, replicas: usize) -> Result<Value> {
     Ok(wanted)
 }
 
-pub(super) fn scale(bench: &CheckContext<'_>, replicas: u8) -> Result<()> {
-    let words = ["scale", "zke", bench.zke.name, "--replicas"];
-    let (replicas, namespace) = (replicas.to_string(), bench.zke.namespace);
+pub(super) fn scale(context: &CheckContext<'_>, replicas: u8) -> Result<()> {
+    let words = ["scale", "zke", context.zke.name, "--replicas"];
+    let (replicas, namespace) = (replicas.to_string(), context.zke.namespace);
     let words = [&words[..], &[&replicas, "--namespace", namespace]].concat();
-    bench.zke.kubectl.run(&words)?;
+    context.zke.kubectl.run(&words)?;
     Ok(())
 }
 
 /// Waits until so many serve in each zone, and checks that they are there and have ids of their own.
-fn spread(bench: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let pods = wait_for("observers as wanted", GONE_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let observers: Vec<Value> = pods
             .into_iter()
             .filter(|pod| role(pod) == Some("observer"))
@@ -174,8 +174,8 @@ fn on(pod: &Value, node: &str) -> bool {
 
 /// The page of the leader, which knows all members, shows each in the zone of its node, and so do those of the
 /// others, as far as they know members.
-fn zones_are_shown(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
-    let pods = bench.zke.pods()?;
+fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
+    let pods = context.zke.pods()?;
     let mut wanted = BTreeMap::new();
     for pod in &pods {
         let id = admin::status(connect::pod(pod, ADMIN_PORT)?)?.server_id;
@@ -183,7 +183,7 @@ fn zones_are_shown(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
         let zone = zone.with_context(|| format!("{} is on no node", pod_name(pod)))?;
         wanted.insert(id, Some(zone.0.clone()));
     }
-    let voters = voters(bench)?.len();
+    let voters = voters(context)?.len();
     let mut most = 0;
     for pod in &pods {
         let address = connect::pod(pod, ADMIN_PORT)?;
@@ -204,13 +204,13 @@ fn zones_are_shown(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
 
 /// The Service of a zone leads to so many observers on its nodes only, which serve reads and writes.
 fn stay_in_zone<'a>(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     zones: impl Iterator<Item = ((&'a String, &'a String), usize)>,
 ) -> Result<()> {
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     for ((zone, node), count) in zones {
-        let service = format!("{}-observer-{zone}", bench.zke.name);
-        wait_zone_service(bench, &service, count, |endpoint| {
+        let service = format!("{}-observer-{zone}", context.zke.name);
+        wait_zone_service(context, &service, count, |endpoint| {
             endpoint.pod.starts_with(&service) && endpoint.node == *node
         })?;
         let address = connect::service(kubectl, namespace, &service, CLIENT_PORT)?;
@@ -230,13 +230,13 @@ fn stay_in_zone<'a>(
 
 /// Waits until a zone's Service has `count` ready endpoints, all of which satisfy `is_expected`.
 fn wait_zone_service(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     service: &str,
     count: usize,
     is_expected: impl Fn(&Endpoint) -> bool,
 ) -> Result<()> {
-    bench.progress.wait(service, READY_LIMIT, || {
-        let mut found = endpoints_of(&bench.zke, service)?;
+    context.progress.wait(service, READY_LIMIT, || {
+        let mut found = endpoints_of(&context.zke, service)?;
         found.retain(|endpoint| endpoint.service == service);
         Ok(
             match found.len() == count && found.iter().all(&is_expected) {
@@ -248,30 +248,30 @@ fn wait_zone_service(
 }
 
 /// No new pod comes to the first zone, and its observers go; then the zone is back.
-fn empty_a_zone(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+fn empty_a_zone(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let (zone, node) = zones.first_key_value().context("a zone")?;
     kubectl.run(&["cordon", node])?;
-    let emptied = emptied(bench, zone).and_then(|()| {
-        let service = format!("{}-observer-{zone}", bench.zke.name);
-        wait_zone_service(bench, &service, 3, |endpoint| {
+    let emptied = emptied(context, zone).and_then(|()| {
+        let service = format!("{}-observer-{zone}", context.zke.name);
+        wait_zone_service(context, &service, 3, |endpoint| {
             endpoint.pod.contains("-voter-")
         })?;
         let others = zones.iter().skip(1);
-        stay_in_zone(bench, others.zip([2, 1])).context("beside the empty one")
+        stay_in_zone(context, others.zip([2, 1])).context("beside the empty one")
     });
     // Whatever came of it: other checks need the node.
     kubectl.run(&["uncordon", node])?;
     emptied.with_context(|| format!("without pods in {zone}, of {namespace}"))?;
-    spread(bench, zones, [2, 2, 1])
+    spread(context, zones, [2, 2, 1])
 }
 
-fn emptied(bench: &CheckContext<'_>, zone: &str) -> Result<()> {
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+fn emptied(context: &CheckContext<'_>, zone: &str) -> Result<()> {
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let selector = format!("quorate.dev/role=observer,quorate.dev/zone={zone}");
     kubectl.delete_pods(namespace, &["--selector", &selector])?;
     wait_for("the conditions to say so", READY_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let reason = |kind| {
             let reason = condition(&object, kind).and_then(|c| c.get("reason"));
             reason
@@ -288,10 +288,10 @@ fn emptied(bench: &CheckContext<'_>, zone: &str) -> Result<()> {
 }
 
 /// Without observers in the spec everything of theirs goes.
-fn no_observers(bench: &CheckContext<'_>) -> Result<()> {
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+fn no_observers(context: &CheckContext<'_>) -> Result<()> {
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     kubectl.apply(namespace, &manifest())?;
-    let selector = format!("quorate.dev/ensemble={}", bench.zke.name);
+    let selector = format!("quorate.dev/ensemble={}", context.zke.name);
     wait_for("everything of observers to go", GONE_LIMIT, || {
         let kinds = "statefulsets,services,poddisruptionbudgets,pods";
         let list = kubectl
@@ -302,5 +302,5 @@ fn no_observers(bench: &CheckContext<'_>) -> Result<()> {
         let left: Vec<&String> = names.iter().filter(|n| n.contains("observer")).collect();
         left.is_empty().then_some(()).ok_or(format!("{left:?}"))
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)
+    context.zke.wait_ready(context.progress, READY_LIMIT)
 }

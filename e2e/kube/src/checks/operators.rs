@@ -90,8 +90,8 @@ pub(super) fn operator_pods(kubectl: &Kubectl) -> Result<Vec<String>> {
 }
 
 /// The pod of the operator that works is deleted by force; the other one works on.
-pub(super) fn operator_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn operator_pod_dies(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let before = holder(kubectl)?;
     let (pod, _) = before.rsplit_once('_').context("no pod's name")?;
     let killed = Instant::now();
@@ -106,7 +106,7 @@ pub(super) fn operator_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
         },
     )?;
     let took = killed.elapsed();
-    bench.delete_all("configmaps", &[])?;
+    context.delete_all("configmaps", &[])?;
     Ok(format!(
         "{after} works {:.1} s after the death of the one before",
         took.as_secs_f32()
@@ -114,21 +114,21 @@ pub(super) fn operator_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// All servers and all operators are deleted by force at once, and one of the operators works again.
-pub(super) fn all_pods_and_operators_die(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn all_pods_and_operators_die(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let before = holder(kubectl)?;
     let operators = operator_pods(kubectl)?;
-    let servers: Vec<String> = bench.zke.pods()?.iter().map(pod_name).collect();
+    let servers: Vec<String> = context.zke.pods()?.iter().map(pod_name).collect();
     let killed = Instant::now();
-    let figures = under_load_when(bench, "/everybody-dies", ALL_LIMIT, || {
+    let figures = under_load_when(context, "/everybody-dies", ALL_LIMIT, || {
         delete_by_force(kubectl, OPERATOR_NAMESPACE, &operators)?;
-        replace_by_force(bench, &servers)
+        replace_by_force(context, &servers)
     })?;
     wait_for("another operator in the Lease", TAKE_OVER_MAX, || {
         let now = holder(kubectl).map_err(|error| error.to_string())?;
         (now != before).then_some(()).ok_or(now)
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(format!(
         "{figures}; an operator works at the latest {:.0} s after",
         killed.elapsed().as_secs_f32()

@@ -64,10 +64,10 @@ impl PinnedClients {
     }
 
     /// Lists the pods: connects to those that are ready and new, and notes those that still run.
-    pub(super) fn look(&mut self, bench: &CheckContext<'_>) -> Result<Vec<Value>> {
+    pub(super) fn look(&mut self, context: &CheckContext<'_>) -> Result<Vec<Value>> {
         // Taken before the request: the answer is at least this new, however long it takes.
         let asked = Instant::now();
-        let pods = bench.zke.pods()?;
+        let pods = context.zke.pods()?;
         let there: Vec<String> = pods
             .iter()
             .filter(|pod| pod.pointer("/metadata/deletionTimestamp").is_none())

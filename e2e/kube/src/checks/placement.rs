@@ -13,37 +13,37 @@ use super::{CheckContext, as_before, published};
 use crate::zke::{Zke, node_name, text_at};
 
 /// Two of three nodes are busy, so the scheduler's resource scores favour the third for every voter.
-pub(super) fn voters_spread_without_zones(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
-    let outcome = remove_zone_labels(&bench.zke, &zones).and_then(|()| {
-        bench.in_namespace("no-zones", |bench| {
+pub(super) fn voters_spread_without_zones(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
+    let outcome = remove_zone_labels(&context.zke, &zones).and_then(|()| {
+        context.in_namespace("no-zones", |context| {
             for node in zones.values().take(2) {
-                reserve_a_third(&bench.zke, node)?;
+                reserve_a_third(&context.zke, node)?;
             }
-            bench.apply_ready(&readme_manifest(bench.zke.name)?)?;
-            let pods = bench.zke.pods()?;
+            context.apply_ready(&readme_manifest(context.zke.name)?)?;
+            let pods = context.zke.pods()?;
             let nodes: BTreeSet<&str> = pods.iter().map(node_name).collect();
             ensure!(nodes.len() == 3, "the voters are on {nodes:?}");
-            published::wait_serving(bench)?;
-            bench.wait_condition("NodeFaultTolerant", "True")
+            published::wait_serving(context)?;
+            context.wait_condition("NodeFaultTolerant", "True")
         })
     });
-    let summary = with_cleanup(outcome, restore_zone_labels(&bench.zke, &zones))?;
-    as_before(bench)?;
+    let summary = with_cleanup(outcome, restore_zone_labels(&context.zke, &zones))?;
+    as_before(context)?;
     Ok(summary)
 }
 
 /// The ensemble serves on all its addresses, and reports that it cannot survive the node's loss.
-pub(super) fn single_node_is_reported(bench: &CheckContext<'_>) -> Result<String> {
-    let node = zones(bench)?.into_values().next().context("no node")?;
-    bench.in_namespace("one-node", |bench| {
-        let mut manifest = readme_manifest(bench.zke.name)?;
+pub(super) fn single_node_is_reported(context: &CheckContext<'_>) -> Result<String> {
+    let node = zones(context)?.into_values().next().context("no node")?;
+    context.in_namespace("one-node", |context| {
+        let mut manifest = readme_manifest(context.zke.name)?;
         let template = json!({ "nodeSelector": { "kubernetes.io/hostname": node } });
         set(&mut manifest, "/spec/voters/template", template)?;
-        bench.apply_ready(&manifest)?;
-        published::wait_serving(bench)?;
-        bench.wait_condition("NodeFaultTolerant", "False")?;
-        let message = bench.wait_condition("NodeFaultTolerant", "NodeHoldsQuorum")?;
+        context.apply_ready(&manifest)?;
+        published::wait_serving(context)?;
+        context.wait_condition("NodeFaultTolerant", "False")?;
+        let message = context.wait_condition("NodeFaultTolerant", "NodeHoldsQuorum")?;
         ensure!(message.contains(&node), "{node} is not named: {message}");
         Ok(message)
     })

@@ -21,12 +21,12 @@ const POLICY: &str = "assigned-ids";
 
 /// Runs `work` while the operator's chart has these further values.
 fn with_values<T>(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     more: &Value,
     work: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
     let (kubectl, chart, file) = (
-        bench.zke.kubectl,
+        context.zke.kubectl,
         repository_file(CHART),
         NamedTempFile::new()?,
     );
@@ -73,10 +73,10 @@ fn policies(namespaces: &[&str]) -> Value {
 }
 
 /// Runs `work` under those policies.
-fn with_policies<T>(bench: &CheckContext<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
+fn with_policies<T>(context: &CheckContext<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let Zke {
         kubectl, namespace, ..
-    } = bench.zke;
+    } = context.zke;
     kubectl.apply(namespace, &policies(&[namespace, OPERATOR_NAMESPACE]))?;
     let probe = |ids: Value| {
         // The namespace enforces the restricted Pod Security Standard.
@@ -107,25 +107,25 @@ fn with_policies<T>(bench: &CheckContext<'_>, work: impl FnOnce() -> Result<T>) 
 }
 
 /// The operator, an ensemble, its backup and its restore run with assigned ids. An earlier ensemble is not touched.
-pub(super) fn ids_are_assigned(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn ids_are_assigned(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let template = || {
-        let name = format!("{}-voter", bench.zke.name);
-        let set = kubectl.get(bench.zke.namespace, &["statefulset", &name])?;
+        let name = format!("{}-voter", context.zke.name);
+        let set = kubectl.get(context.zke.namespace, &["statefulset", &name])?;
         anyhow::Ok((
             set.pointer("/spec/template").cloned(),
-            bench.zke.instances()?,
+            context.zke.instances()?,
         ))
     };
     let before = template()?;
-    let said = with_values(bench, &json!({"assignedIds": true}), || {
-        with_policies(bench, || {
+    let said = with_values(context, &json!({"assignedIds": true}), || {
+        with_policies(context, || {
             kubectl.delete_pods(
                 OPERATOR_NAMESPACE,
                 &["--field-selector=status.phase=Running"],
             )?;
             test(kubectl)?;
-            with_volume(bench, || comes_back(bench, 3, &on_volume("assigned")))
+            with_volume(context, || comes_back(context, 3, &on_volume("assigned")))
         })
     })?;
     ensure!(template()? == before, "the earlier ensemble was changed");
@@ -133,15 +133,15 @@ pub(super) fn ids_are_assigned(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// `examples/platform.yaml` is refused by default, and runs once the chart allows its fields.
-pub(super) fn additions_need_permission(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: "orders",
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let Zke {
         kubectl, namespace, ..
     } = zke;
-    let pods = bench.zke.pods()?;
+    let pods = context.zke.pods()?;
     let image = pods
         .first()
         .and_then(|pod| pod.pointer("/spec/containers/0/image")?.as_str());
@@ -169,8 +169,8 @@ pub(super) fn additions_need_permission(bench: &CheckContext<'_>) -> Result<Stri
     };
     wait_said(&zke, &refused, READY_LIMIT, std::time::Instant::now())?;
     let allowed = json!({"pods": {"allow": ["containers", "securityContext"], "allowedServiceAccounts": ["orders"]}});
-    let done = with_values(bench, &allowed, || {
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let done = with_values(context, &allowed, || {
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         connect::client(zke.client_address()?)?.close()?;
         wait_for("the labels of claims and Services", READY_LIMIT, || {
             let words = [

@@ -22,19 +22,19 @@ const SESSION: Duration = Duration::from_secs(20);
 const AWAY_LIMIT: Duration = Duration::from_secs(20);
 
 /// Runs the plugin on the ensemble's namespace.
-pub(super) fn plugin(bench: &CheckContext<'_>, words: &[&str]) -> Result<String> {
+pub(super) fn plugin(context: &CheckContext<'_>, words: &[&str]) -> Result<String> {
     let mut command = Command::new(binary("QUORATE_PLUGIN_BIN")?);
     command
         .arg("--kubeconfig")
-        .arg(bench.zke.kubectl.kubeconfig())
-        .args(["--namespace", bench.zke.namespace])
+        .arg(context.zke.kubectl.kubeconfig())
+        .args(["--namespace", context.zke.namespace])
         .args(words);
     shell::run(&mut command)
 }
 
 /// What it says where it has to fail.
-pub(super) fn refused(bench: &CheckContext<'_>, words: &[&str], says: &str) -> Result<()> {
-    match plugin(bench, words) {
+pub(super) fn refused(context: &CheckContext<'_>, words: &[&str], says: &str) -> Result<()> {
+    match plugin(context, words) {
         Ok(printed) => bail!("{words:?} was done: {printed}"),
         Err(error) => {
             let text = format!("{error:#}");
@@ -48,49 +48,56 @@ pub(super) fn refused(bench: &CheckContext<'_>, words: &[&str], says: &str) -> R
 }
 
 /// The commands one after the other.
-pub(super) fn plugin_does_what_it_says(bench: &CheckContext<'_>) -> Result<String> {
-    let name = bench.zke.name;
-    let leader = bench.zke.leader_pod()?;
-    let away = shows_who_is_away(bench, &leader)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    lead_moves(bench, &away)?;
-    events_are_in_order(bench, &away)?;
-    let created = plugin(bench, &["zk", name, "--", "create", "/by-plugin", "hello"])?;
+pub(super) fn plugin_does_what_it_says(context: &CheckContext<'_>) -> Result<String> {
+    let name = context.zke.name;
+    let leader = context.zke.leader_pod()?;
+    let away = shows_who_is_away(context, &leader)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    lead_moves(context, &away)?;
+    events_are_in_order(context, &away)?;
+    let created = plugin(
+        context,
+        &["zk", name, "--", "create", "/by-plugin", "hello"],
+    )?;
     ensure!(created.contains("Created /by-plugin"), "{created}");
-    let read = plugin(bench, &["zk", name, "--", "get", "/by-plugin"])?;
+    let read = plugin(context, &["zk", name, "--", "get", "/by-plugin"])?;
     ensure!(read.trim() == "hello", "{read}");
     refused(
-        bench,
+        context,
         &["zk", name, "--", "get", "/no-such"],
         "Node does not exist",
     )?;
     refused(
-        bench,
+        context,
         &["status", "nobody"],
         &format!("existing ones: {name}"),
     )?;
-    refused(bench, &["transfer", name, "--to", "9"], "is not a voter of")?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    refused(
+        context,
+        &["transfer", name, "--to", "9"],
+        "is not a voter of",
+    )?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(format!(
         "{leader} led and {away} was away, {away} leads then, and {} sessions stayed; a node was created \
          and read",
-        bench.zke.pods()?.len()
+        context.zke.pods()?.len()
     ))
 }
 
 /// Deletes a follower's pod and looks until the plugin shows it as away; returns that pod.
-fn shows_who_is_away(bench: &CheckContext<'_>, leader: &str) -> Result<String> {
-    let found = bench.zke.pods()?;
+fn shows_who_is_away(context: &CheckContext<'_>, leader: &str) -> Result<String> {
+    let found = context.zke.pods()?;
     let pods: Vec<String> = found.iter().map(pod_name).collect();
     let away = pods.iter().find(|pod| *pod != leader);
     let away = away.context("a follower")?.clone();
     delete_by_force(
-        bench.zke.kubectl,
-        bench.zke.namespace,
+        context.zke.kubectl,
+        context.zke.namespace,
         std::slice::from_ref(&away),
     )?;
     wait_for("the plugin to show who is away", AWAY_LIMIT, || {
-        let document = plugin(bench, &["status", bench.zke.name, "--output", "json"]);
+        let document = plugin(context, &["status", context.zke.name, "--output", "json"]);
         let document = document.map_err(|error| format!("{error:#}"))?;
         let shown: Value = serde_json::from_str(&document).map_err(|error| error.to_string())?;
         let member = |pod: &str| {
@@ -105,7 +112,7 @@ fn shows_who_is_away(bench: &CheckContext<'_>, leader: &str) -> Result<String> {
             .then_some(())
             .ok_or(format!("{leader} is {:?} and {away} {:?}", seen.0, seen.1))
     })?;
-    let drawn = plugin(bench, &["status", bench.zke.name])?;
+    let drawn = plugin(context, &["status", context.zke.name])?;
     ensure!(
         drawn.contains(&format!("{leader} leads, epoch ")),
         "{drawn}"
@@ -114,17 +121,17 @@ fn shows_who_is_away(bench: &CheckContext<'_>, leader: &str) -> Result<String> {
         ensure!(drawn.contains(&format!("─ {pod} ")), "no {pod} in {drawn}");
     }
     // The plugin sees sooner than the operator that one is away, whose status calls all ready until then.
-    wait_replaced(bench, std::slice::from_ref(&away), &uids(&found))?;
+    wait_replaced(context, std::slice::from_ref(&away), &uids(&found))?;
     Ok(away)
 }
 
 /// A port-forward is a proxy that connects from the pod's loopback address, as the sidecar of a mesh does.
-fn a_local_proxy_changes_nothing(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
+fn a_local_proxy_changes_nothing(context: &CheckContext<'_>, pod: &str) -> Result<()> {
     let port = ports::free()?;
-    let mut command = bench.zke.kubectl.command(&[
+    let mut command = context.zke.kubectl.command(&[
         "port-forward",
         "--namespace",
-        bench.zke.namespace,
+        context.zke.namespace,
         pod,
         &format!("{port}:8080"),
     ]);
@@ -154,15 +161,15 @@ fn a_local_proxy_changes_nothing(bench: &CheckContext<'_>, pod: &str) -> Result<
 }
 
 /// Transfers the leadership to the server in this pod while a session is open on each server.
-fn lead_moves(bench: &CheckContext<'_>, to: &str) -> Result<()> {
+fn lead_moves(context: &CheckContext<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
-    let mut held = bench
+    let mut held = context
         .pods()?
         .into_iter()
         .map(open)
         .collect::<Result<Vec<_>, _>>()?;
-    a_local_proxy_changes_nothing(bench, to)?;
-    let said = plugin(bench, &["transfer", bench.zke.name, "--to", to])?;
+    a_local_proxy_changes_nothing(context, to)?;
+    let said = plugin(context, &["transfer", context.zke.name, "--to", to])?;
     ensure!(
         said.contains(&format!("leadership transferred to {to}")),
         "{said}"
@@ -175,14 +182,14 @@ fn lead_moves(bench: &CheckContext<'_>, to: &str) -> Result<()> {
     for client in held {
         client.close()?;
     }
-    let drawn = plugin(bench, &["status", bench.zke.name])?;
+    let drawn = plugin(context, &["status", context.zke.name])?;
     ensure!(drawn.contains(&format!("{to} leads, epoch ")), "{drawn}");
     Ok(())
 }
 
 /// The pod that went and came again is among the events, and these are in the order of time.
-fn events_are_in_order(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
-    let events = plugin(bench, &["events", bench.zke.name])?;
+fn events_are_in_order(context: &CheckContext<'_>, pod: &str) -> Result<()> {
+    let events = plugin(context, &["events", context.zke.name])?;
     let times: Vec<&str> = events
         .lines()
         .filter_map(|line| line.split(' ').next())

@@ -19,18 +19,18 @@ const INTERVAL: Duration = Duration::from_millis(20);
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
 /// Deletes each voter's pod in turn, while all addresses of the connect string get new connections.
-pub(super) fn connections_do_not_hang(bench: &CheckContext<'_>) -> Result<String> {
-    let zke = &bench.zke;
+pub(super) fn connections_do_not_hang(context: &CheckContext<'_>) -> Result<String> {
+    let zke = &context.zke;
     let addresses = published::addresses(zke)?;
     let mut refused = 0;
     for pod in zke.pods()?.iter().map(pod_name) {
-        published::wait_serving(bench)?;
+        published::wait_serving(context)?;
         let before = uids(&zke.pods()?);
         let delete = || zke.kubectl.delete_pods(zke.namespace, &[&pod]);
         refused +=
             count_refusals(&addresses, delete).with_context(|| format!("while {pod} stopped"))?;
-        wait_replaced(bench, &[pod], &before)?;
-        bench.wait_healthy(before.len())?;
+        wait_replaced(context, &[pod], &before)?;
+        context.wait_healthy(before.len())?;
     }
     ensure!(refused > 0, "no connection was routed to a stopping pod");
     Ok(format!("{refused} connections were refused, and none hung"))

@@ -36,14 +36,14 @@ fn connect_string(zke: &Zke<'_>) -> Result<String> {
 }
 
 /// Checks that the status and the plugin show the same connect string as the ConfigMap.
-pub(super) fn ensure_consistent(bench: &CheckContext<'_>) -> Result<()> {
-    let (wanted, object) = (connect_string(&bench.zke)?, bench.zke.get()?);
+pub(super) fn ensure_consistent(context: &CheckContext<'_>) -> Result<()> {
+    let (wanted, object) = (connect_string(&context.zke)?, context.zke.get()?);
     let in_status = text_at(&object, "/status/connectString");
     ensure!(
         in_status == wanted,
         "the status has {in_status:?}, and the ConfigMap {wanted:?}"
     );
-    let printed = plugin(bench, &["status", bench.zke.name])?;
+    let printed = plugin(context, &["status", context.zke.name])?;
     ensure!(
         printed.contains(&wanted),
         "the plugin does not show {wanted}: {printed}"
@@ -125,13 +125,13 @@ pub(super) fn endpoints_of(zke: &Zke<'_>, prefix: &str) -> Result<Vec<Endpoint>>
 
 /// Waits until exactly `count` ready endpoints of the connect string satisfy `is_counted`.
 pub(super) fn wait_endpoints(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     what: &str,
     count: usize,
     is_counted: impl Fn(&Endpoint) -> bool,
 ) -> Result<()> {
-    bench.progress.wait(what, READY_LIMIT, || {
-        let mut found = endpoints(&bench.zke)?;
+    context.progress.wait(what, READY_LIMIT, || {
+        let mut found = endpoints(&context.zke)?;
         found.retain(&is_counted);
         Ok(match found.len() == count {
             true => PollResult::Done(()),
@@ -141,11 +141,13 @@ pub(super) fn wait_endpoints(
 }
 
 /// Waits until the operator has assigned each node's servers to an address, and checks that those addresses serve.
-pub(super) fn wait_serving(bench: &CheckContext<'_>) -> Result<()> {
-    let zke = &bench.zke;
-    let used = bench.progress.wait("the connect string", READY_LIMIT, || {
-        Ok(assigned_services(&zke.pods()?, &endpoints(zke)?))
-    })?;
+pub(super) fn wait_serving(context: &CheckContext<'_>) -> Result<()> {
+    let zke = &context.zke;
+    let used = context
+        .progress
+        .wait("the connect string", READY_LIMIT, || {
+            Ok(assigned_services(&zke.pods()?, &endpoints(zke)?))
+        })?;
     connect_string(zke)?;
     for service in used {
         let address = connect::service(zke.kubectl, zke.namespace, &service, CLIENT_PORT)?;

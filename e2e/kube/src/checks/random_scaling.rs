@@ -28,21 +28,21 @@ const PATIENCE_MAX_S: usize = 25;
 const END_LIMIT: Duration = Duration::from_secs(300);
 
 /// Each run starts and ends with three voters.
-pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<String> {
-    let load = Load::start(bench.service()?, "/scaled", WRITERS)?;
+pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<String> {
+    let load = Load::start(context.service()?, "/scaled", WRITERS)?;
     let began = Instant::now();
     let mut said = Vec::new();
-    let runs = if bench.is_soak { SOAK_RUNS } else { RUNS };
+    let runs = if context.is_soak { SOAK_RUNS } else { RUNS };
     for seed in 1..=runs {
         let mut random = Random::new(seed);
         let changes =
-            one_run(bench, &mut random).with_context(|| format!("run {seed}: {said:?}"))?;
+            one_run(context, &mut random).with_context(|| format!("run {seed}: {said:?}"))?;
         said.push(changes);
     }
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     Ok(format!(
         "{runs} runs in {:.0} s, {} acknowledged writes, all there on each pod, longest gap {:.2} s, \
          digest {digest}\n      {}",
@@ -53,21 +53,21 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-fn one_run(bench: &CheckContext<'_>, random: &mut Random) -> Result<String> {
+fn one_run(context: &CheckContext<'_>, random: &mut Random) -> Result<String> {
     let mut steps = Vec::new();
     for _ in 0..CHANGES {
         let voters = random.choose(&[1, 3, 5]).copied().unwrap_or(3);
-        request_voters(bench, voters)?;
+        request_voters(context, voters)?;
         let patience = u64::try_from(random.below(PATIENCE_MAX_S))?;
         let patience = Duration::from_secs(patience);
         std::thread::sleep(patience);
         steps.push(format!("{voters} ({} s)", patience.as_secs()));
     }
-    scale(bench, 3, END_LIMIT).with_context(|| steps.join(", "))?;
+    scale(context, 3, END_LIMIT).with_context(|| steps.join(", "))?;
     if random.below(2) == 1 {
-        delete_volumes_from(bench, 3)?;
+        delete_volumes_from(context, 3)?;
         steps.push("unused volumes deleted".to_owned());
     }
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(steps.join(", "))
 }

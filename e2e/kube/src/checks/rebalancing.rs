@@ -20,9 +20,9 @@ const CLIENTS: u16 = 150;
 /// Time within which the connections must be even.
 const EVEN_LIMIT: Duration = Duration::from_secs(120);
 
-pub(super) fn clients_are_spread(bench: &CheckContext<'_>) -> Result<String> {
-    let zone = zones(bench)?.into_keys().next().context("no zone")?;
-    bench.in_namespace("rebalance", |bench| {
+pub(super) fn clients_are_spread(context: &CheckContext<'_>) -> Result<String> {
+    let zone = zones(context)?.into_keys().next().context("no zone")?;
+    context.in_namespace("rebalance", |context| {
         let mut wanted = manifest();
         let spec = json!({
             "voters": {"replicas": 3, "storage": {"size": "1Gi"}},
@@ -32,57 +32,57 @@ pub(super) fn clients_are_spread(bench: &CheckContext<'_>) -> Result<String> {
             "config": {"maxClientCnxns": "0"},
         });
         super::validation::set(&mut wanted, "/spec", spec)?;
-        bench.apply_ready(&wanted)?;
-        bench.wait_healthy(5)?;
-        let voters = after_rolling_restart(bench).context("after a rolling restart")?;
-        let observers = after_scaling(bench, &zone).context("after scaling")?;
+        context.apply_ready(&wanted)?;
+        context.wait_healthy(5)?;
+        let voters = after_rolling_restart(context).context("after a rolling restart")?;
+        let observers = after_scaling(context, &zone).context("after scaling")?;
         Ok(format!("{voters}\n      {observers}"))
     })
 }
 
-fn after_rolling_restart(bench: &CheckContext<'_>) -> Result<String> {
-    let crowd = start_crowd(bench, "client")?;
-    bench.replacing("pods", || plugin(bench, &["restart", bench.zke.name]))?;
-    bench.wait_healthy(5)?;
+fn after_rolling_restart(context: &CheckContext<'_>) -> Result<String> {
+    let crowd = start_crowd(context, "client")?;
+    context.replacing("pods", || plugin(context, &["restart", context.zke.name]))?;
+    context.wait_healthy(5)?;
     let restarted_ms = now_ms();
-    let figures = wait_for_operator(bench, "voter", "client")?;
+    let figures = wait_for_operator(context, "voter", "client")?;
     finish(crowd, restarted_ms..u64::MAX)?;
     Ok(format!("rolling restart: {figures}"))
 }
 
-fn after_scaling(bench: &CheckContext<'_>, zone: &str) -> Result<String> {
+fn after_scaling(context: &CheckContext<'_>, zone: &str) -> Result<String> {
     let service = format!("observer-{zone}");
-    let crowd = start_crowd(bench, &service)?;
-    scale(bench, 3)?;
-    bench.wait_healthy(6)?;
-    let automatic = wait_for_operator(bench, "observer", &service)?;
+    let crowd = start_crowd(context, &service)?;
+    scale(context, 3)?;
+    context.wait_healthy(6)?;
+    let automatic = wait_for_operator(context, "observer", &service)?;
 
-    bench.zke.patch(&json!({"rebalance": null}))?;
-    scale(bench, 4)?;
-    bench.wait_healthy(7)?;
-    let before = connections(bench, "observer")?;
-    let preview = plugin(bench, &["rebalance", bench.zke.name, "--dry-run"])?;
+    context.zke.patch(&json!({"rebalance": null}))?;
+    scale(context, 4)?;
+    context.wait_healthy(7)?;
+    let before = connections(context, "observer")?;
+    let preview = plugin(context, &["rebalance", context.zke.name, "--dry-run"])?;
     ensure!(
-        preview.contains("ABOUT TO CLOSE") && !is_even(&connections(bench, "observer")?),
+        preview.contains("ABOUT TO CLOSE") && !is_even(&connections(context, "observer")?),
         "{preview}"
     );
-    let printed = plugin(bench, &["rebalance", bench.zke.name, "--yes"])?;
-    let after = connections(bench, "observer")?;
+    let printed = plugin(context, &["rebalance", context.zke.name, "--yes"])?;
+    let after = connections(context, "observer")?;
     ensure!(is_even(&after), "{after:?}: {printed}");
 
     // A removed observer closes its lock holders too, but no session may expire.
     let removed_ms = now_ms();
-    scale(bench, 3)?;
-    bench.wait_objects("pods", |pods| pods.len() == 6)?;
-    wait_even(bench, "observer")?;
+    scale(context, 3)?;
+    context.wait_objects("pods", |pods| pods.len() == 6)?;
+    wait_even(context, "observer")?;
     finish(crowd, 0..removed_ms)?;
     Ok(format!(
         "third observer: {automatic}\n      fourth observer, by the plugin: {before:?} to {after:?}"
     ))
 }
 
-fn start_crowd(bench: &CheckContext<'_>, service: &str) -> Result<Vec<Program>> {
-    let (zke, service) = (&bench.zke, format!("{}-{service}", bench.zke.name));
+fn start_crowd(context: &CheckContext<'_>, service: &str) -> Result<Vec<Program>> {
+    let (zke, service) = (&context.zke, format!("{}-{service}", context.zke.name));
     let address = connect::service(zke.kubectl, zke.namespace, &service, CLIENT_PORT)?;
     connect::client(address)?.close()?;
     Program::start(programs::crowds()?, &address.to_string(), CLIENTS.into())
@@ -105,39 +105,40 @@ fn finish(crowd: Vec<Program>, protected_ms: std::ops::Range<u64>) -> Result<()>
 }
 
 /// Waits until the connections are even and the operator has ended its run, and returns the figures.
-fn wait_for_operator(bench: &CheckContext<'_>, wanted: &str, service: &str) -> Result<String> {
-    let (before, began) = (connections(bench, wanted)?, Instant::now());
+fn wait_for_operator(context: &CheckContext<'_>, wanted: &str, service: &str) -> Result<String> {
+    let (before, began) = (connections(context, wanted)?, Instant::now());
     ensure!(
         !is_even(&before),
         "the connections are even already: {before:?}"
     );
-    wait_even(bench, wanted)?;
+    wait_even(context, wanted)?;
     let took = began.elapsed().as_secs();
     let ended = format!(
         "behind {}-{service}; the connections are even",
-        bench.zke.name
+        context.zke.name
     );
-    bench
+    context
         .progress
         .wait("the operator's Event", EVEN_LIMIT, || {
-            let events = bench
-                .zke
-                .run(&["get", "events", "--field-selector=reason=Rebalanced"])?;
+            let events =
+                context
+                    .zke
+                    .run(&["get", "events", "--field-selector=reason=Rebalanced"])?;
             Ok(if events.contains(&ended) {
                 PollResult::Done(())
             } else {
                 PollResult::Waiting(events)
             })
         })?;
-    let after = wait_even(bench, wanted)?;
+    let after = wait_even(context, wanted)?;
     Ok(format!(
         "{before:?} within 20 % after {took} s, {after:?} at the end"
     ))
 }
 
-fn wait_even(bench: &CheckContext<'_>, wanted: &str) -> Result<Vec<u64>> {
-    bench.progress.wait("even connections", EVEN_LIMIT, || {
-        let counts = connections(bench, wanted)?;
+fn wait_even(context: &CheckContext<'_>, wanted: &str) -> Result<Vec<u64>> {
+    context.progress.wait("even connections", EVEN_LIMIT, || {
+        let counts = connections(context, wanted)?;
         let is_done = counts.iter().sum::<u64>() >= u64::from(2 * CLIENTS) && is_even(&counts);
         Ok(if is_done {
             PollResult::Done(counts)
@@ -148,8 +149,8 @@ fn wait_even(bench: &CheckContext<'_>, wanted: &str) -> Result<Vec<u64>> {
 }
 
 /// Returns the number of connections of each server with the role `wanted`.
-fn connections(bench: &CheckContext<'_>, wanted: &str) -> Result<Vec<u64>> {
-    let pods = bench.zke.pods()?;
+fn connections(context: &CheckContext<'_>, wanted: &str) -> Result<Vec<u64>> {
+    let pods = context.zke.pods()?;
     let of_role = pods.iter().filter(|pod| role(pod) == Some(wanted));
     of_role
         .map(|pod| Ok(admin::status(connect::pod(pod, ADMIN_PORT)?)?.connections))

@@ -35,24 +35,24 @@ struct Case {
 }
 
 /// Lets one after the other be refused.
-pub(super) fn refused_objects_are_reported(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
+pub(super) fn refused_objects_are_reported(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
     let zone = zones.keys().next().context("the nodes have no zone")?;
-    let kubectl = bench.zke.kubectl;
+    let kubectl = context.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
     let zke = Zke {
         namespace: NAMESPACE,
         name: NAME,
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     kubectl.apply(NAMESPACE, &ensemble())?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let mut reported = Vec::new();
     for case in invalid_specs().into_iter().chain(limits(zone)) {
         let figures = one(&zke, &case).with_context(|| case.name)?;
         reported.push(format!("{}: {figures}", case.name));
         kubectl.apply(NAMESPACE, &ensemble())?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
     }
     kubectl.run(&["delete", "namespace", NAMESPACE, "--timeout", "60s"])?;
     Ok(format!(
@@ -63,9 +63,9 @@ pub(super) fn refused_objects_are_reported(bench: &CheckContext<'_>) -> Result<S
 }
 
 /// A full quota of pods must not hide that the new pods exceed a second quota, whichever the API server checks first.
-pub(super) fn two_quotas(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("quotas", |bench| {
-        let zke = &bench.zke;
+pub(super) fn two_quotas(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("quotas", |context| {
+        let zke = &context.zke;
         let with_limit = |memory: &str| {
             let mut manifest = manifest();
             set(
@@ -75,18 +75,18 @@ pub(super) fn two_quotas(bench: &CheckContext<'_>) -> Result<String> {
             )?;
             anyhow::Ok(manifest)
         };
-        bench.apply_ready(&with_limit("512Mi")?)?;
+        context.apply_ready(&with_limit("512Mi")?)?;
         zke.run(&["create", "quota", "count", "--hard=pods=3"])?;
         zke.run(&["create", "quota", "memory", "--hard=limits.memory=2Gi"])?;
         zke.run(&["wait", "quota", "--all", "--for=jsonpath={.status.used}"])?;
         // The quota has room for two of the larger pods.
         let before = uids(&zke.pods()?);
         zke.kubectl.apply(zke.namespace, &with_limit("768Mi")?)?;
-        let message = bench.wait_condition("Degraded", "QuotaExceeded")?;
+        let message = context.wait_condition("Degraded", "QuotaExceeded")?;
         ensure!(message.contains("ResourceQuota memory"), "{message}");
         let kept = uids(&zke.pods()?).intersection(&before).count();
         ensure!(kept == 1, "{kept} pods were kept: {message}");
-        bench.apply_ready(&with_limit("512Mi")?)?;
+        context.apply_ready(&with_limit("512Mi")?)?;
         Ok(message)
     })
 }

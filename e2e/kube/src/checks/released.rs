@@ -29,66 +29,70 @@ pub(super) struct Versions {
 
 impl Versions {
     /// Installs the current chart and operator, with `changes` to their values.
-    pub(super) fn install_current(&self, bench: &CheckContext<'_>, changes: &Value) -> Result<()> {
-        let kubectl = bench.zke.kubectl;
+    pub(super) fn install_current(
+        &self,
+        context: &CheckContext<'_>,
+        changes: &Value,
+    ) -> Result<()> {
+        let kubectl = context.zke.kubectl;
         again(
             kubectl,
             &repository_file(CHART),
             self.values.path(),
             changes,
         )?;
-        wait_for_old_operators(bench.progress, kubectl)
+        wait_for_old_operators(context.progress, kubectl)
     }
 }
 
 /// Runs `work` with the chart, the CRDs and the operator of `release`, and then installs the current ones again.
 pub(super) fn with_release(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     release: &Release,
     work: impl FnOnce(&Versions) -> Result<String>,
 ) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+    let kubectl = context.zke.kubectl;
     let versions = Versions {
-        old: images::load_from(bench.progress, bench.layout, &release.directory)?,
-        new: images::load(bench.progress, bench.layout)?,
+        old: images::load_from(context.progress, context.layout, &release.directory)?,
+        new: images::load(context.progress, context.layout)?,
         values: NamedTempFile::new()?,
     };
     std::fs::write(&versions.values, values(kubectl)?.to_string())?;
-    delete(&bench.zke)?;
+    delete(&context.zke)?;
     remove(kubectl)?;
     let Images { server, operator } = &versions.old;
     let images = json!({ "image": image_value(operator)?, "serverImage": image_value(server)? });
     let chart = release.directory.join(CHART);
     let done =
         again(kubectl, &chart, versions.values.path(), &images).and_then(|()| work(&versions));
-    versions.install_current(bench, &json!({}))?;
-    as_before(bench)?;
+    versions.install_current(context, &json!({}))?;
+    as_before(context)?;
     done.map(|summary| format!("from {}: {summary}", release.commit))
         .with_context(|| format!("from {}", release.commit))
 }
 
-pub(super) fn operator_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
-    upgrade_from(bench, &released::latest()?)
+pub(super) fn operator_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
+    upgrade_from(context, &released::latest()?)
 }
 
-pub(super) fn earlier_operators_are_upgraded(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn earlier_operators_are_upgraded(context: &CheckContext<'_>) -> Result<String> {
     let releases = released::all()?;
     let (_, earlier) = releases.split_last().context("no release")?;
-    let summaries = earlier.iter().map(|release| upgrade_from(bench, release));
+    let summaries = earlier.iter().map(|release| upgrade_from(context, release));
     Ok(summaries.collect::<Result<Vec<_>>>()?.join("; "))
 }
 
-fn upgrade_from(bench: &CheckContext<'_>, release: &Release) -> Result<String> {
-    with_release(bench, release, |versions| upgrade(bench, versions))
+fn upgrade_from(context: &CheckContext<'_>, release: &Release) -> Result<String> {
+    with_release(context, release, |versions| upgrade(context, versions))
 }
 
 /// The released operator creates two ensembles. The current one takes them over and publishes their connect strings
 /// without a restart, keeps a broken default image from reaching both, and rolls out the current server.
-fn upgrade(bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
-    let install = |changes: Value| versions.install_current(bench, &changes);
+fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
+    let install = |changes: Value| versions.install_current(context, &changes);
     let server = image_value(&versions.old.server)?;
-    with_volume(bench, || {
-        let both = create_ensembles(bench)?;
+    with_volume(context, || {
+        let both = create_ensembles(context)?;
         let [minimal, full] = &both;
         let upgrade = || {
             let before = [state(&minimal.zke)?, state(&full.zke)?];
@@ -99,7 +103,7 @@ fn upgrade(bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
                     let zke = &each.zke;
                     // A new generation that becomes ready proves that the current operator has reconciled it.
                     zke.patch(&json!({ "voters": { "replaceUnavailableAfter": after } }))?;
-                    zke.wait_ready(bench.progress, READY_LIMIT)?;
+                    zke.wait_ready(context.progress, READY_LIMIT)?;
                     published::wait_serving(each)?;
                     // The released CRD prunes the connect string from the status.
                     if crd {
@@ -117,7 +121,7 @@ fn upgrade(bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
             minimal.replacing("pods", || minimal.delete_all("statefulsets", &[]))?;
             minimal.wait_healthy(3)?;
             install(json!({ "serverImage": image_value(BROKEN_IMAGE)? }))?;
-            broken_image_stops(bench, &both)?;
+            broken_image_stops(context, &both)?;
             full.replacing("pods", || minimal.replacing("pods", || install(json!({}))))?;
             minimal.wait_healthy(3)?;
             // The first release has no backups.
@@ -135,7 +139,7 @@ fn upgrade(bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
 }
 
 /// Checks that the broken image reaches one server of one ensemble, also after a restart of the operator.
-fn broken_image_stops(bench: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Result<()> {
+fn broken_image_stops(context: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Result<()> {
     let broken = || {
         let mut names = Vec::new();
         for each in both {
@@ -151,7 +155,7 @@ fn broken_image_stops(bench: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Re
         }
         anyhow::Ok(names)
     };
-    let first = bench.progress.wait("a broken server", READY_LIMIT, || {
+    let first = context.progress.wait("a broken server", READY_LIMIT, || {
         Ok(broken()?
             .pop()
             .map_or(PollResult::Waiting("none".to_owned()), PollResult::Done))
@@ -161,7 +165,7 @@ fn broken_image_stops(bench: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Re
         .find(|each| each.zke.name != first)
         .context("no second ensemble")?;
     other.wait_condition("Progressing", "WaitingForTurn")?;
-    bench.zke.kubectl.delete_pods(
+    context.zke.kubectl.delete_pods(
         OPERATOR_NAMESPACE,
         &["--selector=app.kubernetes.io/name=quorate-operator"],
     )?;
@@ -179,7 +183,7 @@ fn broken_image_stops(bench: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Re
 }
 
 /// Creates a minimal ensemble and one with most features of the release, and waits until both are ready.
-fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2]> {
+fn create_ensembles<'a>(context: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2]> {
     let mut full = json!({
         "voters": {
             "storage": { "size": "1Gi" },
@@ -192,7 +196,7 @@ fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2
         "listeners": [{ "name": "inside", "type": "ClusterIP" }],
         "networkPolicy": {},
     });
-    let crd = bench
+    let crd = context
         .zke
         .kubectl
         .get("default", &["crd", "zkensembles.quorate.dev"])?;
@@ -208,7 +212,7 @@ fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2
     let create = |name, spec: Value| {
         let zke = Zke {
             name,
-            ..bench.zke.clone()
+            ..context.zke.clone()
         };
         let manifest = json!({
             "apiVersion": "quorate.dev/v1alpha1",
@@ -216,7 +220,7 @@ fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2
             "metadata": { "name": name },
             "spec": spec,
         });
-        let created = CheckContext { zke, ..*bench };
+        let created = CheckContext { zke, ..*context };
         created.apply_ready(&manifest).map(|()| created)
     };
     let (minimal, full) = (create("minimal", minimal)?, create("full", full)?);

@@ -34,48 +34,48 @@ const LIST_INTERVAL: Duration = Duration::from_millis(400);
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Restarts three voters, with an observer in each zone.
-pub(super) fn three_voters(bench: &CheckContext<'_>) -> Result<String> {
-    many(bench, 3)
+pub(super) fn three_voters(context: &CheckContext<'_>) -> Result<String> {
+    many(context, 3)
 }
 
 /// Restarts five voters, with an observer in each zone.
-pub(super) fn five_voters(bench: &CheckContext<'_>) -> Result<String> {
-    many(bench, 5)
+pub(super) fn five_voters(context: &CheckContext<'_>) -> Result<String> {
+    many(context, 5)
 }
 
-fn many(bench: &CheckContext<'_>, voters: u8) -> Result<String> {
-    let zones = zones(bench)?;
-    let done = roll(bench, &zones, voters)?;
-    apply(bench, &manifest())?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+fn many(context: &CheckContext<'_>, voters: u8) -> Result<String> {
+    let zones = zones(context)?;
+    let done = roll(context, &zones, voters)?;
+    apply(context, &manifest())?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(done)
 }
 
-fn apply(bench: &CheckContext<'_>, wanted: &Value) -> Result<()> {
-    bench.zke.kubectl.apply(bench.zke.namespace, wanted)?;
+fn apply(context: &CheckContext<'_>, wanted: &Value) -> Result<()> {
+    context.zke.kubectl.apply(context.zke.namespace, wanted)?;
     Ok(())
 }
 
-fn roll(bench: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String> {
+fn roll(context: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String> {
     let mut wanted = with_observers(zones, zones.len())?;
     set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
-    apply(bench, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let load = Load::start(bench.service()?, &format!("/rolled-{voters}"), WRITERS)?;
-    let mut pinned = PinnedClients::new(bench.service()?);
+    apply(context, &wanted)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let load = Load::start(context.service()?, &format!("/rolled-{voters}"), WRITERS)?;
+    let mut pinned = PinnedClients::new(context.service()?);
     let began = Instant::now();
     let mut gaps = Vec::new();
-    let rounds = if bench.is_soak { SOAK_ROUNDS } else { ROUNDS };
+    let rounds = if context.is_soak { SOAK_ROUNDS } else { ROUNDS };
     for round in 0..rounds {
-        let gap = one(bench, &mut pinned, &load, &mut wanted, round)
+        let gap = one(context, &mut pinned, &load, &mut wanted, round)
             .with_context(|| format!("restart {}", round + 1))?;
         gaps.push(gap);
     }
     let took = began.elapsed();
     let operations = pinned.finish()?;
     let acknowledged = load.finish()?;
-    check_all_there(bench, &acknowledged)?;
-    let digest = equal_digests(bench)?;
+    check_all_there(context, &acknowledged)?;
+    let digest = equal_digests(context)?;
     gaps.sort();
     let (median, longest) = (gaps.get(gaps.len() / 2), gaps.last());
     let seconds = |gap: Option<&Duration>| gap.map_or(0.0, Duration::as_secs_f32);
@@ -93,36 +93,36 @@ fn roll(bench: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String> {
 
 /// One restart, by one way or another; gives the longest time without a write.
 fn one(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     pinned: &mut PinnedClients,
     load: &Load,
     wanted: &mut Value,
     round: u32,
 ) -> Result<Duration> {
-    let before = uids(&pinned.look(bench)?);
-    let epoch = epoch(bench)?;
+    let before = uids(&pinned.look(context)?);
+    let epoch = epoch(context)?;
     let began = Instant::now();
     match round % 3 {
-        0 => bench.zke.restart()?,
+        0 => context.zke.restart()?,
         1 => {
             set(
                 wanted,
                 "/spec/config",
                 json!({ "snapCount": (100_000 + round).to_string() }),
             )?;
-            apply(bench, wanted)?;
+            apply(context, wanted)?;
         }
         _ => {
             let template = json!({ "annotations": { "example.com/round": round.to_string() } });
             set(wanted, "/spec/voters/template", template.clone())?;
             set(wanted, "/spec/observers/template", template)?;
-            apply(bench, wanted)?;
+            apply(context, wanted)?;
         }
     }
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
         std::thread::sleep(LIST_INTERVAL);
-        let pods = pinned.look(bench).map_err(|error| error.to_string())?;
+        let pods = pinned.look(context).map_err(|error| error.to_string())?;
         let voters = |pod: &&Value| role(pod) == Some("voter");
         let ready = pods
             .iter()
@@ -143,14 +143,14 @@ fn one(
             .then_some(())
             .ok_or(format!("{left} to go, {away} away"))
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    pinned.look(bench)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    pinned.look(context)?;
     let gap = load.longest_gap_since(began);
     ensure!(
         most_away <= 1,
         "{most_away} voters were away at the same time"
     );
-    let elections = self::epoch(bench)? - epoch;
+    let elections = self::epoch(context)? - epoch;
     ensure!(elections == 1, "the epoch changed {elections} times");
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     let noticed = pinned.noticed();
@@ -163,9 +163,9 @@ fn one(
 }
 
 /// The epoch of the leader.
-fn epoch(bench: &CheckContext<'_>) -> Result<i64> {
-    let leader = bench.zke.leader_pod()?;
-    let pods = bench.zke.pods()?;
+fn epoch(context: &CheckContext<'_>) -> Result<i64> {
+    let leader = context.zke.leader_pod()?;
+    let pods = context.zke.pods()?;
     let pod = pods.iter().find(|pod| crate::zke::pod_name(pod) == leader);
     let address = connect::pod(pod.context("the leader has a pod")?, ADMIN_PORT)?;
     Ok(i64::from(admin::status(address)?.epoch))

@@ -21,14 +21,14 @@ const ROLLED_LIMIT: Duration = Duration::from_secs(240);
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// What a person does to have every server started again.
-pub(super) fn annotation_restarts_all(bench: &CheckContext<'_>) -> Result<String> {
-    let before = uids(&bench.zke.pods()?);
-    let load = Load::start(bench.service()?, "/restarts", WRITERS)?;
+pub(super) fn annotation_restarts_all(context: &CheckContext<'_>) -> Result<String> {
+    let before = uids(&context.zke.pods()?);
+    let load = Load::start(context.service()?, "/restarts", WRITERS)?;
     let began = Instant::now();
-    bench.zke.restart()?;
+    context.zke.restart()?;
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let away = before.len()
             - pods
                 .iter()
@@ -45,12 +45,12 @@ pub(super) fn annotation_restarts_all(bench: &CheckContext<'_>) -> Result<String
             .then_some(())
             .ok_or(format!("{left} to go, {away} away"))
     })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let took = began.elapsed();
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(bench, &acknowledged)?;
-    let digest = equal_digests(bench)?;
+    check_all_there(context, &acknowledged)?;
+    let digest = equal_digests(context)?;
     ensure!(
         most_away <= 1,
         "{most_away} pods were away at the same time"

@@ -10,15 +10,15 @@ use super::CheckContext;
 const GROUP: &str = "costs.quorate.dev";
 
 /// Offers the API server the kind without the lengths that the oldest Kubernetes does not see. Nothing is stored.
-pub(super) fn oldest_kubernetes_takes_the_rules(bench: &CheckContext<'_>) -> Result<String> {
-    let quantities = offer(bench, "zkensembles")? + offer(bench, "zktenants")?;
+pub(super) fn oldest_kubernetes_takes_the_rules(context: &CheckContext<'_>) -> Result<String> {
+    let quantities = offer(context, "zkensembles")? + offer(context, "zktenants")?;
     Ok(format!("with {quantities} quantities of any length"))
 }
 
-fn offer(bench: &CheckContext<'_>, plural: &str) -> Result<usize> {
-    let kubectl = bench.zke.kubectl;
+fn offer(context: &CheckContext<'_>, plural: &str) -> Result<usize> {
+    let kubectl = context.zke.kubectl;
     let installed = kubectl.get(
-        bench.zke.namespace,
+        context.zke.namespace,
         &["crd", &format!("{plural}.quorate.dev")],
     )?;
     let mut spec = installed.get("spec").cloned().context("a kind's spec")?;

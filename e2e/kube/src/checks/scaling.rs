@@ -26,8 +26,8 @@ const GAP_LIMIT: Duration = Duration::from_secs(5);
 const GONE_LIMIT: Duration = Duration::from_secs(90);
 
 /// 3, 5, 3, 1, 3 voters on volumes that stay; 1 and 3 again on volumes that were deleted.
-pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<String> {
-    let load = Load::start(bench.service()?, "/scales", WRITERS)?;
+pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<String> {
+    let load = Load::start(context.service()?, "/scales", WRITERS)?;
     let mut said = Vec::new();
     for (voters, fresh) in [
         (5, false),
@@ -39,10 +39,10 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
     ] {
         load.wait_more(BETWEEN, GAP_LIMIT * 2)?;
         if fresh {
-            delete_volumes_from(bench, 1)?;
+            delete_volumes_from(context, 1)?;
         }
         let began = Instant::now();
-        scale(bench, voters, READY_LIMIT)?;
+        scale(context, voters, READY_LIMIT)?;
         load.wait_more(BETWEEN, GAP_LIMIT * 2)?;
         let gap = load.longest_gap_since(began);
         ensure!(
@@ -58,8 +58,8 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
         ));
     }
     let acknowledged: BTreeMap<String, Vec<u8>> = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there on each pod, digest {digest}\n      {}",
         acknowledged.len(),
@@ -68,29 +68,29 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
 }
 
 /// Sets the number of voters in the spec.
-pub(super) fn request_voters(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
+pub(super) fn request_voters(context: &CheckContext<'_>, voters: u8) -> Result<()> {
     let mut wanted = manifest();
     set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
     Ok(())
 }
 
 /// Sets the number of voters, and waits until they are the members and no other pod exists. The ensemble is ready while
 /// the pods of removed voters still terminate.
-pub(super) fn scale(bench: &CheckContext<'_>, voters: u8, limit: Duration) -> Result<()> {
-    request_voters(bench, voters)?;
-    bench
+pub(super) fn scale(context: &CheckContext<'_>, voters: u8, limit: Duration) -> Result<()> {
+    request_voters(context, voters)?;
+    context
         .zke
-        .wait_ready(bench.progress, limit)
+        .wait_ready(context.progress, limit)
         .with_context(|| format!("{voters} voters"))?;
     wait_for("pods of former voters to go", GONE_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?.len();
+        let pods = context.zke.pods().map_err(|error| error.to_string())?.len();
         (pods == usize::from(voters))
             .then_some(())
             .ok_or(format!("{pods} pods"))
     })?;
     let wanted: Vec<i64> = (1..=i64::from(voters)).collect();
-    for (name, _, address) in bench.pods()? {
+    for (name, _, address) in context.pods()? {
         let found = admin::status(address)
             .with_context(|| format!("of {name}"))?
             .config
@@ -101,9 +101,9 @@ pub(super) fn scale(bench: &CheckContext<'_>, voters: u8, limit: Duration) -> Re
 }
 
 /// Deletes the volumes of all servers but the first `kept`.
-pub(super) fn delete_volumes_from(bench: &CheckContext<'_>, kept: usize) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
-    let list = kubectl.get(bench.zke.namespace, &["persistentvolumeclaims"])?;
+pub(super) fn delete_volumes_from(context: &CheckContext<'_>, kept: usize) -> Result<()> {
+    let kubectl = context.zke.kubectl;
+    let list = kubectl.get(context.zke.namespace, &["persistentvolumeclaims"])?;
     let items = list.pointer("/items").and_then(Value::as_array);
     let names = items.into_iter().flatten().filter_map(|item| {
         let name = item.pointer("/metadata/name")?.as_str()?;
@@ -111,7 +111,7 @@ pub(super) fn delete_volumes_from(bench: &CheckContext<'_>, kept: usize) -> Resu
         (ordinal >= kept).then_some(name)
     });
     for name in names {
-        kubectl.run(&["delete", "pvc", "--namespace", bench.zke.namespace, name])?;
+        kubectl.run(&["delete", "pvc", "--namespace", context.zke.namespace, name])?;
     }
     Ok(())
 }

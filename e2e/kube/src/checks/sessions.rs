@@ -26,57 +26,59 @@ use crate::zke::{node_name, pod_name, role};
 const PODS: usize = 6;
 
 /// Ninety clients of three libraries hold locks through a restart, a dead node, drains and scaling.
-pub(super) fn published_address_keeps_locks(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let zones = zones(bench)?;
+pub(super) fn published_address_keeps_locks(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let zones = zones(context)?;
     // A drain selects pods in all namespaces, so this ensemble needs a name of its own.
-    let summary = bench.named("orders").in_namespace("sessions", |bench| {
-        let mut manifest = with_observers(&zones, zones.len())?;
-        for (field, value) in [
-            ("/metadata/name", json!(bench.zke.name)),
-            ("/spec/voters/storage/storageClassName", json!("zonal")),
-            // All clients have one address.
-            ("/spec/config", json!({ "maxClientCnxns": "0" })),
-        ] {
-            set(&mut manifest, field, value)?;
-        }
-        bench.apply_ready(&manifest)?;
-        bench.wait_healthy(PODS)?;
-        published::wait_serving(bench)?;
-        published::ensure_consistent(bench)?;
-        let addresses = published::addresses(&bench.zke)?;
-        let holders = IdleHolders::start(bench.progress, &addresses, bench.service()?)?;
-        let (stages, count) = holders.during(|holders| run_stages(bench, &zones, holders))?;
-        Ok(format!("{count} clients kept their locks\n      {stages}"))
-    })?;
+    let summary = context
+        .named("orders")
+        .in_namespace("sessions", |context| {
+            let mut manifest = with_observers(&zones, zones.len())?;
+            for (field, value) in [
+                ("/metadata/name", json!(context.zke.name)),
+                ("/spec/voters/storage/storageClassName", json!("zonal")),
+                // All clients have one address.
+                ("/spec/config", json!({ "maxClientCnxns": "0" })),
+            ] {
+                set(&mut manifest, field, value)?;
+            }
+            context.apply_ready(&manifest)?;
+            context.wait_healthy(PODS)?;
+            published::wait_serving(context)?;
+            published::ensure_consistent(context)?;
+            let addresses = published::addresses(&context.zke)?;
+            let holders = IdleHolders::start(context.progress, &addresses, context.service()?)?;
+            let (stages, count) = holders.during(|holders| run_stages(context, &zones, holders))?;
+            Ok(format!("{count} clients kept their locks\n      {stages}"))
+        })?;
     // The node's outage has also hit the shared ensemble.
-    bench.wait_healthy(3)?;
+    context.wait_healthy(3)?;
     Ok(summary)
 }
 
 /// Runs the disruptions in turn, and returns their durations.
-fn run_stages(bench: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) -> Result<String> {
+fn run_stages(context: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) -> Result<String> {
     let mut durations = Vec::new();
     let mut stage = |name: &str, pods: usize, disrupt: &dyn Fn() -> Result<()>| -> Result<()> {
-        bench.progress.say(format!("stage: {name}"));
+        context.progress.say(format!("stage: {name}"));
         let began = Instant::now();
         disrupt()
-            .and_then(|()| bench.wait_healthy(pods))
+            .and_then(|()| context.wait_healthy(pods))
             .and_then(|()| holders.ensure_all_held())
             .with_context(|| format!("in the stage \"{name}\""))?;
         durations.push(format!("{name}: {:.0} s", began.elapsed().as_secs_f32()));
         Ok(())
     };
     stage("rolling restart", PODS, &|| {
-        bench.replacing("pods", || plugin(bench, &["restart", bench.zke.name]))
+        context.replacing("pods", || plugin(context, &["restart", context.zke.name]))
     })?;
-    stage("dead node", PODS, &|| kill_node(bench))?;
+    stage("dead node", PODS, &|| kill_node(context))?;
     for node in zones.values() {
-        stage(&format!("drain of {node}"), PODS, &|| drain(bench, node))?;
+        stage(&format!("drain of {node}"), PODS, &|| drain(context, node))?;
     }
     for voters in [5_usize, 3] {
         stage(&format!("{voters} voters"), voters + zones.len(), &|| {
-            bench
+            context
                 .zke
                 .patch(&json!({ "voters": { "replicas": voters } }))
         })?;
@@ -84,31 +86,31 @@ fn run_stages(bench: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) ->
     for observers in [6_u8, 0, 3] {
         let pods = 3 + usize::from(observers);
         stage(&format!("{observers} observers"), pods, &|| {
-            scale(bench, observers)?;
-            bench.wait_objects("pods", |now| now.len() == pods)
+            scale(context, observers)?;
+            context.wait_objects("pods", |now| now.len() == pods)
         })?;
     }
     Ok(durations.join("\n      "))
 }
 
 /// Takes a node without the leader away until Kubernetes has removed its pods from the Services.
-pub(super) fn kill_node(bench: &CheckContext<'_>) -> Result<()> {
-    published::wait_serving(bench)?;
-    lose_node(bench, &victim(bench, false)?)
+pub(super) fn kill_node(context: &CheckContext<'_>) -> Result<()> {
+    published::wait_serving(context)?;
+    lose_node(context, &victim(context, false)?)
 }
 
 /// Takes `node` away until Kubernetes has removed its pods from the Services.
-pub(super) fn lose_node(bench: &CheckContext<'_>, node: &Node) -> Result<()> {
-    let outage = NodeOutage::new(bench.layout, node)?;
-    published::wait_endpoints(bench, "endpoints on the dead node", 0, |endpoint| {
+pub(super) fn lose_node(context: &CheckContext<'_>, node: &Node) -> Result<()> {
+    let outage = NodeOutage::new(context.layout, node)?;
+    published::wait_endpoints(context, "endpoints on the dead node", 0, |endpoint| {
         endpoint.node == node.name
     })?;
     outage.comes_back()
 }
 
-pub(super) fn drain(bench: &CheckContext<'_>, node: &str) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
-    let selector = format!("--pod-selector=quorate.dev/ensemble={}", bench.zke.name);
+pub(super) fn drain(context: &CheckContext<'_>, node: &str) -> Result<()> {
+    let kubectl = context.zke.kubectl;
+    let selector = format!("--pod-selector=quorate.dev/ensemble={}", context.zke.name);
     let drained = kubectl.run(&[
         "drain",
         node,
@@ -120,15 +122,15 @@ pub(super) fn drain(bench: &CheckContext<'_>, node: &str) -> Result<()> {
 }
 
 /// The client's zone loses its observer and then its voter while no operator runs.
-pub(super) fn zone_falls_back_without_the_operator(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
+pub(super) fn zone_falls_back_without_the_operator(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
     // The checks run on the first node.
     let node = zones.values().next().context("no zone")?;
-    bench.in_namespace("fallback", |bench| {
-        let (zke, kubectl) = (&bench.zke, bench.zke.kubectl);
-        bench.apply_ready(&with_observers(&zones, zones.len())?)?;
-        bench.wait_healthy(PODS)?;
-        published::wait_serving(bench)?;
+    context.in_namespace("fallback", |context| {
+        let (zke, kubectl) = (&context.zke, context.zke.kubectl);
+        context.apply_ready(&with_observers(&zones, zones.len())?)?;
+        context.wait_healthy(PODS)?;
+        published::wait_serving(context)?;
         for endpoint in published::endpoints(zke)? {
             ensure!(
                 zones.get(&endpoint.hinted_zone) == Some(&endpoint.node),
@@ -152,10 +154,10 @@ pub(super) fn zone_falls_back_without_the_operator(bench: &CheckContext<'_>) -> 
         };
         with_lock_at(&next_address, |holder| {
             let stopped = StoppedOperator::new(kubectl)?;
-            stopped.wait_until_gone(bench.progress)?;
+            stopped.wait_until_gone(context.progress)?;
             kubectl.run(&["cordon", node])?;
             let emptied = empty_zone(
-                bench,
+                context,
                 holder,
                 &addresses,
                 &pod_name(observer),
@@ -163,21 +165,21 @@ pub(super) fn zone_falls_back_without_the_operator(bench: &CheckContext<'_>) -> 
             );
             with_cleanup(emptied, kubectl.run(&["uncordon", node]))?;
             drop(stopped);
-            published::wait_serving(bench)?;
-            bench.wait_healthy(PODS)
+            published::wait_serving(context)?;
+            context.wait_healthy(PODS)
         })
     })
 }
 
 /// Deletes the servers of a cordoned node. The observer stays pending, and the voter is recreated in another zone.
 fn empty_zone(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     holder: &LockHolder<'_>,
     addresses: &[SocketAddr],
     observer: &str,
     voter: &str,
 ) -> Result<()> {
-    let zke = &bench.zke;
+    let zke = &context.zke;
     let ensure_served = || {
         holder.wait_for_write()?;
         let mut addresses = addresses.iter().copied();
@@ -186,8 +188,11 @@ fn empty_zone(
     zke.kubectl.delete_pods(zke.namespace, &[observer])?;
     ensure_served().context("without the zone's observer")?;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
-    published::wait_endpoints(bench, "addresses of the new voter", ADDRESSES, |endpoint| {
-        endpoint.pod == voter
-    })?;
+    published::wait_endpoints(
+        context,
+        "addresses of the new voter",
+        ADDRESSES,
+        |endpoint| endpoint.pod == voter,
+    )?;
     ensure_served().context("without a server in the zone")
 }

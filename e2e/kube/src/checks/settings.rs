@@ -29,42 +29,45 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Changes two of them under load, then to a value that servers refuse, and back.
-pub(super) fn settings_come_without_a_restart(bench: &CheckContext<'_>) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = bench.zke.instances()?;
-    let load = Load::start(bench.service()?, "/settings", WRITERS)?;
+pub(super) fn settings_come_without_a_restart(context: &CheckContext<'_>) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let before = context.zke.instances()?;
+    let load = Load::start(context.service()?, "/settings", WRITERS)?;
     let began = Instant::now();
     apply(
-        bench,
+        context,
         json!({ "maxClientCnxns": "77", "4lw.commands.whitelist": "conf,dirs,mntr,srvr" }),
     )?;
-    all_answer(bench, "conf", "\nmaxClientCnxns=77\n")?;
-    all_answer(bench, "dirs", "datadir_size")?;
-    all_answer(bench, "ruok", "not in the whitelist")?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    all_answer(context, "conf", "\nmaxClientCnxns=77\n")?;
+    all_answer(context, "dirs", "datadir_size")?;
+    all_answer(context, "ruok", "not in the whitelist")?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let brought = began.elapsed();
-    ensure!(bench.zke.instances()? == before, "a server was restarted");
+    ensure!(context.zke.instances()? == before, "a server was restarted");
 
-    apply(bench, json!({ "maxClientCnxns": "many" }))?;
-    let message = refused(bench)?;
-    all_answer(bench, "conf", "\nmaxClientCnxns=77\n")?;
+    apply(context, json!({ "maxClientCnxns": "many" }))?;
+    let message = refused(context)?;
+    all_answer(context, "conf", "\nmaxClientCnxns=77\n")?;
     load.wait_more(100, ANSWER_LIMIT)?;
     ensure!(
-        bench.zke.instances()? == before,
+        context.zke.instances()? == before,
         "a server was restarted for what it refuses"
     );
 
-    bench.zke.kubectl.apply(bench.zke.namespace, &manifest())?;
-    all_answer(bench, "conf", "\nmaxClientCnxns=60\n")?;
-    bench.zke.wait_ready(bench.progress, BROUGHT_LIMIT)?;
+    context
+        .zke
+        .kubectl
+        .apply(context.zke.namespace, &manifest())?;
+    all_answer(context, "conf", "\nmaxClientCnxns=60\n")?;
+    context.zke.wait_ready(context.progress, BROUGHT_LIMIT)?;
     ensure!(
-        bench.zke.instances()? == before,
+        context.zke.instances()? == before,
         "a server was restarted to heal"
     );
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(bench, &acknowledged)?;
-    let digest = equal_digests(bench)?;
+    check_all_there(context, &acknowledged)?;
+    let digest = equal_digests(context)?;
     ensure!(
         gap <= GAP_LIMIT,
         "no write succeeded for {:.1} s",
@@ -80,16 +83,16 @@ pub(super) fn settings_come_without_a_restart(bench: &CheckContext<'_>) -> Resul
     ))
 }
 
-fn apply(bench: &CheckContext<'_>, config: Value) -> Result<()> {
+fn apply(context: &CheckContext<'_>, config: Value) -> Result<()> {
     let mut changed = manifest();
     set(&mut changed, "/spec/config", config)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &changed)?;
+    context.zke.kubectl.apply(context.zke.namespace, &changed)?;
     Ok(())
 }
 
 /// Waits until every server answers a four-letter word with this in it.
-fn all_answer(bench: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
-    for pod in bench.zke.pods()? {
+fn all_answer(context: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
+    for pod in context.zke.pods()? {
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
         let address = connect::pod(&pod, CLIENT_PORT)?;
         wait_for(&what, BROUGHT_LIMIT, || {
@@ -110,9 +113,9 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
 }
 
 /// Waits until the conditions name the setting and what to write instead.
-fn refused(bench: &CheckContext<'_>) -> Result<String> {
+fn refused(context: &CheckContext<'_>) -> Result<String> {
     wait_for("the refusal to be said", BROUGHT_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let degraded = condition(&object, "Degraded").context("no condition");
         let degraded = degraded.map_err(|error| error.to_string())?;
         let text = |key: &str| {

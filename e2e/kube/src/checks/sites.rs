@@ -32,11 +32,11 @@ const OBSERVATION: Duration = Duration::from_secs(15);
 
 /// Runs a check in the host's network namespace.
 fn on_host(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     check: impl FnOnce() -> Result<String> + Send,
 ) -> Result<String> {
     ensure!(
-        foreign_kubeconfig(bench.layout).is_none(),
+        foreign_kubeconfig(context.layout).is_none(),
         "the checks of sites change the network of the nodes, so they need the harness's cluster; unset KUBECONFIG"
     );
     network::on_host(check)
@@ -44,14 +44,14 @@ fn on_host(
 
 /// Runs a check whose sites have their own operators, while the one for all namespaces is stopped.
 fn without_shared_operator(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     check: impl FnOnce() -> Result<String> + Send,
 ) -> Result<String> {
-    let summary = on_host(bench, || {
-        let kubectl = bench.zke.kubectl;
+    let summary = on_host(context, || {
+        let kubectl = context.zke.kubectl;
         let _stopped = StoppedOperator::new(kubectl)?;
         // The first operator that sees an ensemble keeps it.
-        eventually(bench.progress, "the shared operator to stop", || {
+        eventually(context.progress, "the shared operator to stop", || {
             let pods = kubectl.get(
                 OPERATOR_NAMESPACE,
                 &["pods", "--field-selector=status.phase=Running"],
@@ -61,7 +61,7 @@ fn without_shared_operator(
         })?;
         check()
     })?;
-    as_before(bench)?;
+    as_before(context)?;
     Ok(summary)
 }
 

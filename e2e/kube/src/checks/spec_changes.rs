@@ -36,21 +36,21 @@ const SPEC_CHANGES: [(u8, usize, &str); 7] = [
 
 /// Makes all wishes; `begun` is called when one has been made, `look` again and again until it is true.
 pub(super) fn apply_all(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     mut begun: impl FnMut() -> Result<()>,
     mut look: impl FnMut() -> Result<()>,
 ) -> Result<()> {
-    let zones = zones(bench)?;
+    let zones = zones(context)?;
     for (voters, observers, tick) in SPEC_CHANGES {
         let wish = format!("{voters} voters, {observers} observers, tickTime {tick}");
-        bench.progress.say(&wish);
+        context.progress.say(&wish);
         let mut wanted = with_observers(&zones, observers)?;
         set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
         set(&mut wanted, "/spec/config", json!({ "tickTime": tick }))?;
-        bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
+        context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
         begun().with_context(|| wish.clone())?;
         wait_for("the wish", CONVERGENCE_TIMEOUT, || {
-            let looked = look().and_then(|()| state(bench, usize::from(voters) + observers));
+            let looked = look().and_then(|()| state(context, usize::from(voters) + observers));
             match looked.map_err(|error| format!("{error:#}"))? {
                 Convergence::True => Ok(Ok(())),
                 Convergence::NotYet(why) => Err(why),
@@ -66,19 +66,19 @@ pub(super) fn apply_all(
 /// Lets all wishes come true by `scenario` under a write load, goes back to the ensemble of before, and sees that
 /// nothing acknowledged is lost; the figures.
 pub(super) fn under_load(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     base: &str,
     scenario: impl FnOnce() -> Result<()>,
 ) -> Result<String> {
-    let load = Load::start(bench.service()?, base, WRITERS)?;
+    let load = Load::start(context.service()?, base, WRITERS)?;
     let began = Instant::now();
     scenario()?;
     let took = began.elapsed();
-    as_before(bench)?;
+    as_before(context)?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     Ok(format!(
         "all wishes came true in {:.0} s, longest write gap {:.2} s, {} acknowledged writes, all there, \
@@ -96,9 +96,9 @@ enum Convergence {
     Wrong(String),
 }
 
-fn state(bench: &CheckContext<'_>, pods_wanted: usize) -> Result<Convergence> {
-    let object = bench.zke.get()?;
-    let pods = bench.zke.pods()?;
+fn state(context: &CheckContext<'_>, pods_wanted: usize) -> Result<Convergence> {
+    let object = context.zke.get()?;
+    let pods = context.zke.pods()?;
     let members = object.pointer("/status/membership/voters");
     let votes = |pod: &&Value| {
         let ordinal = pod_name(pod)

@@ -29,21 +29,21 @@ const LONG: Duration = Duration::from_secs(125);
 const SOAK: Duration = Duration::from_secs(600);
 
 /// Counts, at the API server, what is written while nothing has to be.
-pub(super) fn nothing_is_written_at_rest(bench: &CheckContext<'_>) -> Result<String> {
-    watch(bench, WATCHED)
+pub(super) fn nothing_is_written_at_rest(context: &CheckContext<'_>) -> Result<String> {
+    watch(context, WATCHED)
 }
 
 /// Counts the writes over a longer period.
-pub(super) fn nothing_is_written_for_minutes(bench: &CheckContext<'_>) -> Result<String> {
-    watch(bench, if bench.is_soak { SOAK } else { LONG })
+pub(super) fn nothing_is_written_for_minutes(context: &CheckContext<'_>) -> Result<String> {
+    watch(context, if context.is_soak { SOAK } else { LONG })
 }
 
-fn watch(bench: &CheckContext<'_>, watched: Duration) -> Result<String> {
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = writes(bench)?;
+fn watch(context: &CheckContext<'_>, watched: Duration) -> Result<String> {
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let before = writes(context)?;
     ensure!(before > 0, "the API server counts nothing by these names");
     std::thread::sleep(watched);
-    let after = writes(bench)?;
+    let after = writes(context)?;
     ensure!(
         before == after,
         "{} writes in {} s",
@@ -53,8 +53,8 @@ fn watch(bench: &CheckContext<'_>, watched: Duration) -> Result<String> {
     Ok(format!("no write in {} s", watched.as_secs()))
 }
 
-fn writes(bench: &CheckContext<'_>) -> Result<u64> {
-    let text = bench.zke.kubectl.run(&["get", "--raw", "/metrics"])?;
+fn writes(context: &CheckContext<'_>) -> Result<u64> {
+    let text = context.zke.kubectl.run(&["get", "--raw", "/metrics"])?;
     let lines = text
         .lines()
         .filter(|line| line.starts_with("apiserver_request_total{"));

@@ -21,20 +21,20 @@ use crate::zke::{condition, text_at, uids};
 const PODS: usize = 5;
 
 /// Stopping must keep the volumes even under the policy that deletes those of removed voters.
-pub(super) fn stopped_ensemble_keeps_its_data(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("stopped", |bench| {
-        let zke = &bench.zke;
-        let mut manifest = with_observers(&zones(bench)?, 1)?;
+pub(super) fn stopped_ensemble_keeps_its_data(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("stopped", |context| {
+        let zke = &context.zke;
+        let mut manifest = with_observers(&zones(context)?, 1)?;
         set(
             &mut manifest,
             "/spec/volumes",
             json!({ "whenScaled": "Delete" }),
         )?;
         set(&mut manifest, "/spec/backup", on_volume("stopped"))?;
-        create_volume(bench)?;
-        bench.apply_ready(&manifest)?;
-        bench.wait_condition("BackupHealthy", "UpToDate")?;
-        let mut client = connect::client(bench.service()?)?;
+        create_volume(context)?;
+        context.apply_ready(&manifest)?;
+        context.wait_condition("BackupHealthy", "UpToDate")?;
+        let mut client = connect::client(context.service()?)?;
         let path = client.create("/kept", b"data", flags::PERSISTENT)?;
         client.close()?;
         let claims = uids(&zke.objects("pvc")?);
@@ -46,20 +46,20 @@ pub(super) fn stopped_ensemble_keeps_its_data(bench: &CheckContext<'_>) -> Resul
         };
 
         zke.patch(&json!({ "stopped": true }))?;
-        bench.wait_objects("pods", <[Value]>::is_empty)?;
+        context.wait_objects("pods", <[Value]>::is_empty)?;
         for kind in ["QuorumAvailable", "Progressing"] {
-            bench.wait_condition(kind, "Stopped")?;
+            context.wait_condition(kind, "Stopped")?;
         }
-        let message = bench.wait_condition("Ready", "Stopped")?;
+        let message = context.wait_condition("Ready", "Stopped")?;
         ensure_reported_as_stopped(&zke.get()?)?;
         ensure_claims_kept()?;
 
         zke.patch(&json!({ "stopped": false }))?;
-        bench.wait_healthy(PODS)?;
+        context.wait_healthy(PODS)?;
         ensure_claims_kept()?;
-        check_all_there(bench, &BTreeMap::from([(path, b"data".to_vec())]))?;
-        bench.wait_condition("BackupHealthy", "UpToDate")?;
-        let history = plugin(bench, &["backup", "history", zke.name, "/kept"])?;
+        check_all_there(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
+        context.wait_condition("BackupHealthy", "UpToDate")?;
+        let history = plugin(context, &["backup", "history", zke.name, "/kept"])?;
         let is_unbroken = history.contains("create") && !history.contains("are missing");
         ensure!(is_unbroken, "the backup has a gap: {history}");
         Ok(message)

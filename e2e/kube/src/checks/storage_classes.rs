@@ -14,8 +14,8 @@ use super::{CheckContext, READY_LIMIT, manifest};
 use crate::zke::{Zke, pod_name, text_at, uids};
 
 /// A first installation on a cluster that has a class but no default, as new EKS clusters do.
-pub(super) fn missing_default_is_corrected(bench: &CheckContext<'_>) -> Result<String> {
-    let class = pod_name(&default_class(bench.zke.kubectl)?);
+pub(super) fn missing_default_is_corrected(context: &CheckContext<'_>) -> Result<String> {
+    let class = pod_name(&default_class(context.zke.kubectl)?);
     let mark_default = |is_default: bool| {
         let annotation = format!("{DEFAULT_CLASS}={is_default}");
         let words = [
@@ -25,56 +25,56 @@ pub(super) fn missing_default_is_corrected(bench: &CheckContext<'_>) -> Result<S
             &annotation,
             "--overwrite",
         ];
-        bench.zke.kubectl.run(&words)
+        context.zke.kubectl.run(&words)
     };
     mark_default(false)?;
-    let outcome = bench.in_namespace("no-default", |bench| {
-        let zke = &bench.zke;
+    let outcome = context.in_namespace("no-default", |context| {
+        let zke = &context.zke;
         zke.kubectl
             .apply(zke.namespace, &readme_manifest(zke.name)?)?;
-        let message = bench.wait_condition("Degraded", "VolumeNotBound")?;
+        let message = context.wait_condition("Degraded", "VolumeNotBound")?;
         ensure!(
             message.contains("voters.storage.storageClassName"),
             "the remedy is not named: {message}"
         );
         set_class(zke, &class)?;
-        wait_bound(bench, &class)?;
-        bench.wait_healthy(3)?;
+        wait_bound(context, &class)?;
+        context.wait_healthy(3)?;
         Ok(message)
     });
     with_cleanup(outcome, mark_default(true))
 }
 
 /// Bound volumes are kept until the spec allows their replacement. No session or write is lost.
-pub(super) fn volumes_move_to_another_class(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(super) fn volumes_move_to_another_class(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         return Ok("SKIPPED: only the harness's own cluster has two known classes".to_owned());
     }
-    bench.in_namespace("class", |bench| {
-        let zke = &bench.zke;
+    context.in_namespace("class", |context| {
+        let zke = &context.zke;
         let mut manifest = manifest();
         set(
             &mut manifest,
             "/spec/voters/storage/storageClassName",
             json!("standard"),
         )?;
-        bench.apply_ready(&manifest)?;
+        context.apply_ready(&manifest)?;
         let figures = with_lock(zke, |holder| {
             let before = uids(&zke.objects("pods,pvc")?);
             set_class(zke, "zonal")?;
-            bench.wait_condition("Degraded", "VolumesOfOtherClass")?;
-            zke.wait_ready(bench.progress, READY_LIMIT)?;
-            bench.wait_condition("Degraded", "False")?;
+            context.wait_condition("Degraded", "VolumesOfOtherClass")?;
+            zke.wait_ready(context.progress, READY_LIMIT)?;
+            context.wait_condition("Degraded", "False")?;
             holder.wait_for_write()?;
             ensure!(
                 uids(&zke.objects("pods,pvc")?) == before,
                 "a pod or a claim was replaced without permission"
             );
             zke.patch(&json!({ "volumes": { "whenClassChanged": "Delete" } }))?;
-            wait_bound(bench, "zonal")?;
-            bench.wait_healthy(3)
+            wait_bound(context, "zonal")?;
+            context.wait_healthy(3)
         })?;
-        Ok(format!("{figures}, digest {}", equal_digests(bench)?))
+        Ok(format!("{figures}, digest {}", equal_digests(context)?))
     })
 }
 
@@ -83,12 +83,12 @@ fn set_class(zke: &Zke<'_>, class: &str) -> Result<()> {
 }
 
 /// Waits until each of the three voters has a bound claim of `class`.
-pub(super) fn wait_bound(bench: &CheckContext<'_>, class: &str) -> Result<()> {
+pub(super) fn wait_bound(context: &CheckContext<'_>, class: &str) -> Result<()> {
     let is_bound = |claim: &Value| {
         text_at(claim, "/spec/storageClassName") == class
             && text_at(claim, "/status/phase") == "Bound"
     };
-    bench.wait_objects("pvc", |claims| {
+    context.wait_objects("pvc", |claims| {
         claims.len() == 3 && claims.iter().all(is_bound)
     })
 }

@@ -28,33 +28,33 @@ const SEQUENTIAL: i32 = 2;
 /// Maximum allowed time without an acknowledged write for the other clients.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-pub(super) fn comes_back(bench: &CheckContext<'_>) -> Result<String> {
-    on_an_ensemble(bench, |service| lose_and_restore(bench, service))
+pub(super) fn comes_back(context: &CheckContext<'_>) -> Result<String> {
+    on_an_ensemble(context, |service| lose_and_restore(context, service))
 }
 
-pub(super) fn comes_back_beside_locks(bench: &CheckContext<'_>) -> Result<String> {
-    on_an_ensemble(bench, |service| {
-        let locks = LibraryClients::start(bench.progress, service)?;
-        let restored = lose_and_restore(bench, service)?;
+pub(super) fn comes_back_beside_locks(context: &CheckContext<'_>) -> Result<String> {
+    on_an_ensemble(context, |service| {
+        let locks = LibraryClients::start(context.progress, service)?;
+        let restored = lose_and_restore(context, service)?;
         Ok(format!("{restored}; {}", locks.finish()?))
     })
 }
 
 fn on_an_ensemble(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     work: impl FnOnce(SocketAddr) -> Result<String>,
 ) -> Result<String> {
-    with_volume(bench, || {
+    with_volume(context, || {
         let zke = Zke {
             name: "shop",
-            ..bench.zke.clone()
+            ..context.zke.clone()
         };
         let mut manifest = with_name(&zke, 3)?;
         set(&mut manifest, "/spec/backup", on_volume("shop"))?;
         zke.kubectl.apply(zke.namespace, &manifest)?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         wait_for("a backup", UPLOADED_LIMIT, || {
-            plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
+            plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
         })?;
         let said = work(zke.client_address()?);
         delete(&zke)?;
@@ -62,7 +62,7 @@ fn on_an_ensemble(
     })
 }
 
-fn lose_and_restore(bench: &CheckContext<'_>, service: SocketAddr) -> Result<String> {
+fn lose_and_restore(context: &CheckContext<'_>, service: SocketAddr) -> Result<String> {
     let at = fill(service)?;
     let before = tree::read(service)?;
     for_all(service, |path| MultiOp::Delete { path, version: -1 })?;
@@ -75,15 +75,15 @@ fn lose_and_restore(bench: &CheckContext<'_>, service: SocketAddr) -> Result<Str
     let load = Load::start(service, "/beside", 3)?;
     let restore = ["restore", "shop", "/orders", "--at", &at];
     refused(
-        bench,
+        context,
         &["restore", "shop", "/typo", "--at", &at],
         "/typo did not exist",
     )?;
     let counts = format!("{} added, 0 changed, 0 removed", NODES + 3);
-    let preview = plugin(bench, &[&restore[..], &["--dry-run"]].concat())?;
+    let preview = plugin(context, &[&restore[..], &["--dry-run"]].concat())?;
     ensure!(preview.contains(&counts), "{preview}");
     let history = plugin(
-        bench,
+        context,
         &[
             "backup",
             "history",
@@ -96,12 +96,12 @@ fn lose_and_restore(bench: &CheckContext<'_>, service: SocketAddr) -> Result<Str
     ensure!(history.contains("delete  /orders\n"), "{history}");
     // The deletion began when another session emptied the queue.
     let undo = plugin(
-        bench,
+        context,
         &["restore", "shop", "/orders", "--before-delete", "--dry-run"],
     )?;
     ensure!(undo.contains(&counts), "{undo}");
     let began = Instant::now();
-    let done = plugin(bench, &[&restore[..], &["--yes"]].concat())?;
+    let done = plugin(context, &[&restore[..], &["--yes"]].concat())?;
     let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
     let written = load.finish()?;
     ensure!(done.contains(&counts), "{done}");

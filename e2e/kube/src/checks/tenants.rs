@@ -17,8 +17,8 @@ use super::{CheckContext, READY_LIMIT, manifest};
 use crate::ownership::TENANT_CRD;
 use crate::{OPERATOR_NAMESPACE, connect};
 
-pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
-    bench.in_namespace("landlord", |owner| {
+pub(super) fn life_cycle(context: &CheckContext<'_>) -> Result<String> {
+    context.in_namespace("landlord", |owner| {
         let mut wanted = manifest();
         super::validation::set(&mut wanted, "/spec/voters/replicas", json!(1))?;
         super::validation::set(
@@ -28,7 +28,7 @@ pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
         )?;
         owner.apply_ready(&wanted)?;
         let pods = owner.zke.instances()?;
-        bench.in_namespace("guest", |guest| {
+        context.in_namespace("guest", |guest| {
             let app = Tenant {
                 owner,
                 namespace: guest.zke.namespace,
@@ -74,18 +74,18 @@ pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
 
 /// Runs `work` while the ensemble has a tenant with quotas for znodes and bytes.
 pub(super) fn with_quota(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     work: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let tenant = Tenant {
-        owner: bench,
-        namespace: bench.zke.namespace,
+        owner: context,
+        namespace: context.zke.namespace,
         name: "limited",
     };
     let quota = json!({"nodes": 100, "bytes": "1Mi"});
     tenant.apply(json!({"root": "/limited", "quota": quota, "whenDeleted": "Delete"}))?;
     let outcome = tenant.wait("Ready", "Provisioned").and_then(|_| work());
-    bench.zke.run(&["delete", TENANT_CRD, tenant.name])?;
+    context.zke.run(&["delete", TENANT_CRD, tenant.name])?;
     outcome
 }
 
@@ -118,8 +118,8 @@ fn rotate(app: &Tenant<'_>) -> Result<()> {
         .map(drop)?)
 }
 
-pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn crd_is_installed_late(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let mut crd = kubectl.get("default", &["crd", TENANT_CRD])?;
     for field in ["/metadata/resourceVersion", "/metadata/uid"] {
         super::validation::set(&mut crd, field, json!(""))?;
@@ -133,8 +133,8 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
         .and_then(|()| {
             // A new generation that becomes ready proves that the new operator reconciles.
             [json!({}), json!(null)].iter().try_for_each(|rebalance| {
-                bench.zke.patch(&json!({"rebalance": rebalance}))?;
-                bench.zke.wait_ready(bench.progress, READY_LIMIT)
+                context.zke.patch(&json!({"rebalance": rebalance}))?;
+                context.zke.wait_ready(context.progress, READY_LIMIT)
             })
         });
     // Under another field manager, the CRD would conflict with the Helm upgrades of later checks.
@@ -142,13 +142,13 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
     without?;
     kubectl.run(&["wait", "--for=condition=Established", "crd", TENANT_CRD])?;
     let late = Tenant {
-        owner: bench,
-        namespace: bench.zke.namespace,
+        owner: context,
+        namespace: context.zke.namespace,
         name: "late",
     };
     late.apply(json!({"root": "/late", "whenDeleted": "Delete"}))?;
     late.wait("Isolated", "NoLogin")?;
-    bench.zke.run(&["delete", TENANT_CRD, "late"])?;
+    context.zke.run(&["delete", TENANT_CRD, "late"])?;
     Ok(
         "the ensemble was reconciled without the CRD, and a tenant after its installation"
             .to_owned(),

@@ -45,17 +45,17 @@ const RENEWED_LIMIT: Duration = Duration::from_secs(240);
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
 /// A session stays open on each server while the certificate is replaced.
-pub(super) fn certificates_are_renewed(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn certificates_are_renewed(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     let mut wanted = manifest();
     set(&mut wanted, "/metadata/name", json!(ENSEMBLE))?;
     let tls = json!({ "client": { "mode": "Allow" }, "peer": { "mode": "Require" } });
     set(&mut wanted, "/spec/tls", tls)?;
     zke.kubectl.apply(zke.namespace, &wanted)?;
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let trusted = client_trusting(&authorities(&zke)?)?;
     work_through_the_service(&zke, &trusted)?;
     let before = shown_by_all(&zke, &trusted)?;
@@ -66,7 +66,7 @@ pub(super) fn certificates_are_renewed(bench: &CheckContext<'_>) -> Result<Strin
         zke.instances()? == instances,
         "servers were restarted for it: {instances:?}"
     );
-    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    zke.wait_ready(context.progress, READY_LIMIT)?;
     let object = zke.get()?;
     let valid = condition(&object, "CertificatesValid").context("a condition of certificates")?;
     ensure!(valid.get("status") == Some(&Value::from("True")), "{valid}");

@@ -21,11 +21,11 @@ use crate::{connect, repository_file};
 const COME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Names the collector to both, and takes it away again.
-pub(super) fn traces_come(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     let runtime = Runtime::new()?;
     // The checks run on this node.
-    let here = bench.layout.node(1)?.address();
+    let here = context.layout.node(1)?.address();
     let collector = TestCollector::start_on(here.parse()?);
     let collector = runtime.block_on(collector)?;
     let endpoint = format!("http://{}", collector.address());
@@ -37,14 +37,14 @@ pub(super) fn traces_come(bench: &CheckContext<'_>) -> Result<String> {
     let mut traced = manifest();
     let config = json!({ "quorate.traces.endpoint": endpoint, "quorate.traces.ratio": "1" });
     set(&mut traced, "/spec/config", config)?;
-    kubectl.apply(bench.zke.namespace, &traced)?;
+    kubectl.apply(context.zke.namespace, &traced)?;
     let endpoint = json!({ "traces": { "endpoint": endpoint } });
     again(kubectl, &chart, &file, &endpoint)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let mut spans = Vec::new();
-    let figures = under_load(bench, "/traces", || {
-        let wanted = wanted(bench)?;
-        ask_each(bench)?;
+    let figures = under_load(context, "/traces", || {
+        let wanted = wanted(context)?;
+        ask_each(context)?;
         let come = collector.wait_until(COME_LIMIT, |spans| wanted.is_subset(&reported(spans)));
         let come = runtime.block_on(come).map_err(|spans| reported(&spans));
         spans = come.map_err(|reported| anyhow!("{reported:?} came, not {wanted:?}"))?;
@@ -52,7 +52,7 @@ pub(super) fn traces_come(bench: &CheckContext<'_>) -> Result<String> {
     })?;
 
     again(kubectl, &chart, &file, &json!({}))?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let children = spans.iter().filter(|span| !span.parent.is_empty()).count();
     ensure!(children > 0, "no span is a part of another");
     Ok(format!(
@@ -63,8 +63,8 @@ pub(super) fn traces_come(bench: &CheckContext<'_>) -> Result<String> {
 }
 
 /// A server traces the requests of its own clients: those that write may all be on others.
-fn ask_each(bench: &CheckContext<'_>) -> Result<()> {
-    for pod in bench.zke.pods()? {
+fn ask_each(context: &CheckContext<'_>) -> Result<()> {
+    for pod in context.zke.pods()? {
         let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
         client.children("/")?;
         client.close()?;
@@ -73,15 +73,15 @@ fn ask_each(bench: &CheckContext<'_>) -> Result<()> {
 }
 
 /// Each pod with its zone, and the operator.
-fn wanted(bench: &CheckContext<'_>) -> Result<BTreeSet<String>> {
-    let object = bench.zke.get()?;
+fn wanted(context: &CheckContext<'_>) -> Result<BTreeSet<String>> {
+    let object = context.zke.get()?;
     let members = object.pointer("/status/members").and_then(|m| m.as_array());
     let zone_of = |pod: &str| {
         let member = members?.iter().find(|member| member["pod"] == *pod)?;
         Some(member.get("zone")?.as_str()?.to_owned())
     };
     let mut wanted = BTreeSet::from(["reconcile".to_owned()]);
-    for pod in bench.zke.pods()? {
+    for pod in context.zke.pods()? {
         let name = pod_name(&pod);
         let zone = zone_of(&name).with_context(|| format!("{name} has no zone in the status"))?;
         wanted.insert(format!("{name} in {zone}"));

@@ -14,7 +14,7 @@ struct Case {
 }
 
 /// Applies each bad manifest over the running ensemble.
-pub(super) fn refused_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> {
+pub(super) fn refused_with_a_remedy(context: &CheckContext<'_>) -> Result<String> {
     let long = "n".repeat(60);
     let cases = [
         Case {
@@ -46,7 +46,7 @@ pub(super) fn refused_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> 
     for case in cases {
         let mut bad = manifest();
         set(&mut bad, case.pointer, case.value)?;
-        match bench.zke.kubectl.apply(bench.zke.namespace, &bad) {
+        match context.zke.kubectl.apply(context.zke.namespace, &bad) {
             Ok(_) => bail!("{} was accepted", case.name),
             Err(error) => {
                 let text = format!("{error:#}");

@@ -25,18 +25,18 @@ const REPLACED_LIMIT: Duration = Duration::from_secs(120);
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Each voter loses its volume; the one that leads then loses it as the leader.
-pub(super) fn each_voter_loses_its_volume(bench: &CheckContext<'_>) -> Result<String> {
-    let load = Load::start(bench.service()?, "/disks", WRITERS)?;
+pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<String> {
+    let load = Load::start(context.service()?, "/disks", WRITERS)?;
     let mut said = Vec::new();
-    let mut left: Vec<String> = bench.zke.pods()?.iter().map(pod_name).collect();
+    let mut left: Vec<String> = context.zke.pods()?.iter().map(pod_name).collect();
     let mut leaders = 0;
     while !left.is_empty() {
-        let leader = bench.zke.leader_pod()?;
+        let leader = context.zke.leader_pod()?;
         // The leader first, as long as it was not hit yet: that is the harder loss.
         let chosen = left.iter().position(|pod| *pod == leader).unwrap_or(0);
         let victim = left.swap_remove(chosen);
         leaders += u8::from(victim == leader);
-        let figures = lose(bench, &load, &victim).with_context(|| victim.clone())?;
+        let figures = lose(context, &load, &victim).with_context(|| victim.clone())?;
         let leads = if victim == leader {
             " (the leader)"
         } else {
@@ -46,8 +46,8 @@ pub(super) fn each_voter_loses_its_volume(bench: &CheckContext<'_>) -> Result<St
     }
     ensure!(leaders > 0, "no leader lost its volume");
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there on each pod, digest {digest}\n      {}",
         acknowledged.len(),
@@ -56,21 +56,21 @@ pub(super) fn each_voter_loses_its_volume(bench: &CheckContext<'_>) -> Result<St
 }
 
 /// Lets a pod lose its volume, and waits until it is one of the members again.
-pub(super) fn lose(bench: &CheckContext<'_>, load: &Load, pod: &str) -> Result<String> {
-    lose_volume(bench, load, pod, "data")
+pub(super) fn lose(context: &CheckContext<'_>, load: &Load, pod: &str) -> Result<String> {
+    lose_volume(context, load, pod, "data")
 }
 
 /// The same for the volume of this name.
 pub(super) fn lose_volume(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     load: &Load,
     pod: &str,
     volume: &str,
 ) -> Result<String> {
     load.wait_more(WARM, GAP_LIMIT * 4)?;
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let claim = format!("{volume}-{pod}");
-    let before = [uid(bench, "pvc", &claim)?, uid(bench, "pod", pod)?];
+    let before = [uid(context, "pvc", &claim)?, uid(context, "pod", pod)?];
     let began = Instant::now();
     // The claim goes when its pod does.
     for words in [["pvc", &claim], ["pod", pod]] {
@@ -81,7 +81,7 @@ pub(super) fn lose_volume(
         kubectl.run(&words.concat())?;
     }
     wait_for("another volume and another pod", REPLACED_LIMIT, || {
-        let found = [uid(bench, "pvc", &claim), uid(bench, "pod", pod)].map(Result::ok);
+        let found = [uid(context, "pvc", &claim), uid(context, "pod", pod)].map(Result::ok);
         let [Some(new_claim), Some(new_pod)] = &found else {
             return Err(format!("{found:?}"));
         };
@@ -90,13 +90,13 @@ pub(super) fn lose_volume(
             .ok_or("the old ones are there".to_owned())
     })?;
     // The ensemble's status may still describe the deleted pod.
-    wait_replaced(bench, &[pod.to_owned()], &before.into())?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    wait_replaced(context, &[pod.to_owned()], &before.into())?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let healed = began.elapsed();
     load.wait_more(WARM, GAP_LIMIT * 4)?;
     let gap = load.longest_gap_since(began);
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-    same_members(bench)?;
+    same_members(context)?;
     Ok(format!(
         "all voters again after {:.0} s, longest write gap {:.2} s",
         healed.as_secs_f32(),
@@ -104,16 +104,19 @@ pub(super) fn lose_volume(
     ))
 }
 
-fn uid(bench: &CheckContext<'_>, kind: &str, name: &str) -> Result<String> {
-    let object = bench.zke.kubectl.get(bench.zke.namespace, &[kind, name])?;
+fn uid(context: &CheckContext<'_>, kind: &str, name: &str) -> Result<String> {
+    let object = context
+        .zke
+        .kubectl
+        .get(context.zke.namespace, &[kind, name])?;
     Ok(zke::uid(&object)
         .context("an object without a uid")?
         .to_owned())
 }
 
 /// The one that came back has the vote that it had, and there is no other.
-fn same_members(bench: &CheckContext<'_>) -> Result<()> {
-    for pod in bench.zke.pods()? {
+fn same_members(context: &CheckContext<'_>) -> Result<()> {
+    for pod in context.zke.pods()? {
         let status = admin::status(connect::pod(&pod, ADMIN_PORT)?)?;
         ensure!(
             status.config.voters == [1, 2, 3],

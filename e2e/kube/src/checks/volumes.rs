@@ -40,55 +40,55 @@ const GROWN_LIMIT: Duration = Duration::from_secs(300);
 const GAP_LIMIT: Duration = Duration::from_secs(2);
 
 /// From 1Gi to 2Gi.
-pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
+pub(super) fn volumes_grow(context: &CheckContext<'_>) -> Result<String> {
+    let kubectl = context.zke.kubectl;
     // What a run that failed has left is larger already.
     kubectl.run(&["delete", "namespace", NAMESPACE, "--ignore-not-found"])?;
     kubectl.ensure_namespace(NAMESPACE)?;
     make_class(kubectl, CLASS)?;
-    let bench = CheckContext {
+    let context = CheckContext {
         zke: Zke {
             namespace: NAMESPACE,
-            ..bench.zke.clone()
+            ..context.zke.clone()
         },
-        ..*bench
+        ..*context
     };
-    apply(&bench, "1Gi")?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = bench.zke.instances()?;
-    let (old_set, _) = voter_set(&bench)?;
-    let load = Load::start(bench.service()?, "/grows", WRITERS)?;
+    apply(&context, "1Gi")?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let before = context.zke.instances()?;
+    let (old_set, _) = voter_set(&context)?;
+    let load = Load::start(context.service()?, "/grows", WRITERS)?;
     load.wait_more(WARM, GAP_LIMIT * 5)?;
     let began = Instant::now();
-    apply(&bench, "2Gi")?;
-    refused(&bench)?;
+    apply(&context, "2Gi")?;
+    refused(&context)?;
     let may = json!({ "allowVolumeExpansion": true }).to_string();
     kubectl.run(&["patch", "storageclass", CLASS, "--patch", &may])?;
     let allowed = Instant::now();
-    let at_once = grown(&bench)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let at_once = grown(&context)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let took = allowed.elapsed();
     load.wait_more(WARM, GAP_LIMIT * 5)?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(&bench, &acknowledged)?;
-    let digest = equal_digests(&bench)?;
-    let after = bench.zke.instances()?;
+    check_all_there(&context, &acknowledged)?;
+    let digest = equal_digests(&context)?;
+    let after = context.zke.instances()?;
     ensure!(
         before == after,
         "servers were restarted: {before:?}, {after:?}"
     );
-    let (new_set, size) = voter_set(&bench)?;
+    let (new_set, size) = voter_set(&context)?;
     ensure!(
         size == "2Gi" && new_set != old_set,
         "the StatefulSet is the old one, with {size}"
     );
-    adopted(&bench, &new_set)?;
+    adopted(&context, &new_set)?;
     ensure!(at_once <= 1, "{at_once} volumes grew at the same time");
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-    apply(&bench, "1Gi")?;
-    bench.wait_condition("Degraded", "VolumesLarger")?;
-    let sizes = claims(&bench)?;
+    apply(&context, "1Gi")?;
+    context.wait_condition("Degraded", "VolumesLarger")?;
+    let sizes = claims(&context)?;
     ensure!(
         sizes.values().all(|(asked, _)| asked == "2Gi"),
         "a claim has shrunk: {sizes:?}"
@@ -142,19 +142,19 @@ pub(super) fn make_class(kubectl: &Kubectl, name: &str) -> Result<()> {
 }
 
 /// Asks for volumes of this size.
-fn apply(bench: &CheckContext<'_>, size: &str) -> Result<()> {
+fn apply(context: &CheckContext<'_>, size: &str) -> Result<()> {
     let mut wanted = manifest();
     set(&mut wanted, "/spec/voters/storage/size", json!(size))?;
     let class = "/spec/voters/storage/storageClassName";
     set(&mut wanted, class, json!(CLASS))?;
-    bench.zke.kubectl.apply(NAMESPACE, &wanted)?;
+    context.zke.kubectl.apply(NAMESPACE, &wanted)?;
     Ok(())
 }
 
 /// Waits until the operator says why it cannot, and looks that it did not try.
-fn refused(bench: &CheckContext<'_>) -> Result<()> {
+fn refused(context: &CheckContext<'_>) -> Result<()> {
     let message = wait_for("a refusal", REFUSED_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let degraded = condition(&object, "Degraded").cloned().unwrap_or_default();
         let text = |field: &str| {
             degraded
@@ -170,17 +170,17 @@ fn refused(bench: &CheckContext<'_>) -> Result<()> {
         message.contains(CLASS) && message.contains("allowVolumeExpansion"),
         "the refusal does not name class and remedy: {message}"
     );
-    for (name, (requested, _)) in claims(bench)? {
+    for (name, (requested, _)) in claims(context)? {
         ensure!(requested == "1Gi", "{name} was asked to have {requested}");
     }
     Ok(())
 }
 
 /// Waits until all volumes have the size, and gives how many were seen on their way at a time.
-fn grown(bench: &CheckContext<'_>) -> Result<usize> {
+fn grown(context: &CheckContext<'_>) -> Result<usize> {
     let mut most = 0;
     wait_for("three larger volumes", GROWN_LIMIT, || {
-        let claims = claims(bench).map_err(|error| error.to_string())?;
+        let claims = claims(context).map_err(|error| error.to_string())?;
         let on_the_way = claims.values().filter(|(asked, has)| asked != has).count();
         most = most.max(on_the_way);
         let done = claims.values().filter(|(_, has)| has == "2Gi").count();
@@ -192,8 +192,8 @@ fn grown(bench: &CheckContext<'_>) -> Result<usize> {
 }
 
 /// What each claim asks for and has.
-fn claims(bench: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String)>> {
-    let list = bench
+fn claims(context: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String)>> {
+    let list = context
         .zke
         .kubectl
         .get(NAMESPACE, &["persistentvolumeclaims"])?;
@@ -211,9 +211,12 @@ fn claims(bench: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String)>
 }
 
 /// The uid of the StatefulSet of the voters, and the size of the volumes that it makes.
-fn voter_set(bench: &CheckContext<'_>) -> Result<(String, String)> {
-    let name = format!("{}-voter", bench.zke.name);
-    let found = bench.zke.kubectl.get(NAMESPACE, &["statefulset", &name])?;
+fn voter_set(context: &CheckContext<'_>) -> Result<(String, String)> {
+    let name = format!("{}-voter", context.zke.name);
+    let found = context
+        .zke
+        .kubectl
+        .get(NAMESPACE, &["statefulset", &name])?;
     let text = |pointer: &str| {
         let found = found.pointer(pointer).and_then(Value::as_str);
         found
@@ -225,8 +228,8 @@ fn voter_set(bench: &CheckContext<'_>) -> Result<(String, String)> {
 }
 
 /// Whether every pod belongs to this StatefulSet.
-fn adopted(bench: &CheckContext<'_>, set: &str) -> Result<()> {
-    for pod in bench.zke.pods()? {
+fn adopted(context: &CheckContext<'_>, set: &str) -> Result<()> {
+    for pod in context.zke.pods()? {
         let owner = pod.pointer("/metadata/ownerReferences/0/uid");
         ensure!(
             owner == Some(&json!(set)),

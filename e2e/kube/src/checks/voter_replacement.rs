@@ -29,18 +29,18 @@ const REPLACED_LIMIT: Duration = Duration::from_secs(300);
 /// Maximum allowed time without an acknowledged write. Only a follower fails, so writes should not pause.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-pub(super) fn lost_voter_is_replaced(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
+pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
     let mut wanted = manifest();
     set(
         &mut wanted,
         "/spec/voters/replaceUnavailableAfter",
         json!("1m"),
     )?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let node = victim(bench, false)?;
-    let pods = bench.zke.pods()?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let node = victim(context, false)?;
+    let pods = context.zke.pods()?;
     let on_node = |pod: &&Value| pod.pointer("/spec/nodeName") == Some(&json!(node.name));
     let pod = pods.iter().find(on_node).map(pod_name);
     let pod = pod.context("a voter on the node")?;
@@ -53,29 +53,29 @@ pub(super) fn lost_voter_is_replaced(bench: &CheckContext<'_>) -> Result<String>
     let load = Load::start(connect::pod(survivor, CLIENT_PORT)?, "/replaced", WRITERS)?;
     load.wait_more(WARM, Duration::from_secs(20))?;
     let began = Instant::now();
-    let gone = node_outage::NodeOutage::new(bench.layout, &node)?;
+    let gone = node_outage::NodeOutage::new(context.layout, &node)?;
     let others: Vec<u64> = (1..=4).filter(|other| *other != id + 1).collect();
-    members(bench, &others)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    members(context, &others)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let replaced = began.elapsed();
-    says_so(bench)?;
+    says_so(context)?;
     load.wait_more(WARM, Duration::from_secs(20))?;
     let back = Instant::now();
     gone.comes_back()?;
-    members(bench, &[1, 2, 3])?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    members(context, &[1, 2, 3])?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for("the other pod to go", READY_LIMIT, || {
-        let pods = bench.zke.pods().map_err(|error| error.to_string())?.len();
+        let pods = context.zke.pods().map_err(|error| error.to_string())?.len();
         (pods == 3).then_some(()).ok_or(format!("{pods} pods"))
     })?;
     let returned = back.elapsed();
     load.wait_more(WARM, Duration::from_secs(20))?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    let digest = equal_digests(bench)?;
-    check_all_there(bench, &acknowledged)?;
+    let digest = equal_digests(context)?;
+    check_all_there(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-    as_before(bench)?;
+    as_before(context)?;
     Ok(format!(
         "{pod} was replaced {:.0} s after its loss and had its vote again {:.0} s after its return, longest \
          write gap {:.2} s, {} acknowledged writes, all there, digest {digest}",
@@ -87,9 +87,9 @@ pub(super) fn lost_voter_is_replaced(bench: &CheckContext<'_>) -> Result<String>
 }
 
 /// Waits until these vote.
-fn members(bench: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
+fn members(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
     wait_for("the members to change", REPLACED_LIMIT, || {
-        let object = bench.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get().map_err(|error| error.to_string())?;
         let found = object.pointer("/status/membership/voters").cloned();
         (found == Some(json!(wanted)))
             .then_some(())
@@ -98,8 +98,8 @@ fn members(bench: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
 }
 
 /// The status says what to do, and another voter may be lost.
-fn says_so(bench: &CheckContext<'_>) -> Result<()> {
-    let object = bench.zke.get()?;
+fn says_so(context: &CheckContext<'_>) -> Result<()> {
+    let object = context.zke.get()?;
     let shown = |kind: &str, field: &str| {
         let value = condition(&object, kind).and_then(|c| c.get(field));
         value.and_then(Value::as_str).unwrap_or_default().to_owned()
@@ -109,8 +109,14 @@ fn says_so(bench: &CheckContext<'_>) -> Result<()> {
         shown("DisruptionSafe", "status"),
     ];
     ensure!(found == ["VoterReplaced", "True"], "{found:?}");
-    let budget = format!("pdb/{}-voter", bench.zke.name);
+    let budget = format!("pdb/{}-voter", context.zke.name);
     let allowed = "--for=jsonpath={.status.disruptionsAllowed}=1";
-    let words = ["wait", &budget, allowed, "--namespace", bench.zke.namespace];
-    bench.zke.kubectl.run(&words).map(drop)
+    let words = [
+        "wait",
+        &budget,
+        allowed,
+        "--namespace",
+        context.zke.namespace,
+    ];
+    context.zke.kubectl.run(&words).map(drop)
 }

@@ -40,29 +40,29 @@ const LARGE_BYTES: u64 = 512 << 20;
 const FILL_TIME: Duration = Duration::from_secs(100);
 
 /// The alert precedes the first refusal, and each remedy of the runbook works on the full ensemble.
-pub(in crate::checks) fn ensemble_fills(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(in crate::checks) fn ensemble_fills(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("this check replaces volumes, so it needs the harness's own cluster");
     }
     let zke = Zke {
         namespace: NAMESPACE,
-        ..bench.zke.clone()
+        ..context.zke.clone()
     };
     zke.kubectl.ensure_namespace(NAMESPACE)?;
-    let outcome = fill_and_resolve(&CheckContext { zke, ..*bench });
-    let deleted = bench.zke.kubectl.run(&["delete", "namespace", NAMESPACE]);
+    let outcome = fill_and_resolve(&CheckContext { zke, ..*context });
+    let deleted = context.zke.kubectl.run(&["delete", "namespace", NAMESPACE]);
     outcome.and_then(|figures| deleted.map(|_| figures))
 }
 
-fn fill_and_resolve(bench: &CheckContext<'_>) -> Result<String> {
-    let disks = create_small_ensemble(bench)?;
-    let instances = bench.zke.instances()?;
-    let watch = AlertMonitor::start(bench)?;
+fn fill_and_resolve(context: &CheckContext<'_>) -> Result<String> {
+    let disks = create_small_ensemble(context)?;
+    let instances = context.zke.instances()?;
+    let watch = AlertMonitor::start(context)?;
     let (on_disk, notice) = fill_slowly(&watch)?;
     let refused = watch.expected("ZkWritesRefused", "critical", &[("resource", "disk")]);
     watch.fires(&refused, Instant::now(), Duration::ZERO)?;
-    wait_degraded(bench, "DiskFull", &["refused", "voters.storage.size"])?;
-    let subtrees = follow_runbook(bench, "subtrees")?;
+    wait_degraded(context, "DiskFull", &["refused", "voters.storage.size"])?;
+    let subtrees = follow_runbook(context, "subtrees")?;
     ensure!(
         subtrees
             .lines()
@@ -71,29 +71,29 @@ fn fill_and_resolve(bench: &CheckContext<'_>) -> Result<String> {
         "{subtrees}"
     );
 
-    follow_runbook(bench, "storage")?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    follow_runbook(context, "storage")?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     // The harness's provisioner only records the new size.
     disks.iter().try_for_each(SmallDisk::free)?;
-    wait_writable(bench)?;
-    let in_memory = on_disk + 1 + fill(bench, |_| Ok(()))?;
+    wait_writable(context)?;
+    let in_memory = on_disk + 1 + fill(context, |_| Ok(()))?;
     wait_degraded(
-        bench,
+        context,
         "MemoryFull",
         &["refused", "voters.resources.limits.memory"],
     )?;
     ensure!(
-        bench.zke.instances()? == instances,
+        context.zke.instances()? == instances,
         "a server has restarted"
     );
 
-    follow_runbook(bench, "memory")?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    wait_writable(bench)?;
-    follow_runbook(bench, "deleteall")?;
-    let subtrees = follow_runbook(bench, "subtrees")?;
+    follow_runbook(context, "memory")?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    wait_writable(context)?;
+    follow_runbook(context, "deleteall")?;
+    let subtrees = follow_runbook(context, "subtrees")?;
     ensure!(!subtrees.contains(QUEUE), "{subtrees}");
-    wait_degraded(bench, "AsExpected", &[])?;
+    wait_degraded(context, "AsExpected", &[])?;
     for name in ["ZkWritesRefused", "ZkCapacityLow"] {
         watch.ends(
             &watch.expected(name, "critical", &[]),
@@ -105,36 +105,44 @@ fn fill_and_resolve(bench: &CheckContext<'_>) -> Result<String> {
         "ZkCapacityLow fired {} s before the first refusal; the volumes held {on_disk} znodes of {NODE_BYTES} bytes, \
          and the memory {in_memory}; digest {}",
         notice.as_secs(),
-        equal_digests(bench)?
+        equal_digests(context)?
     ))
 }
 
-fn create_small_ensemble(bench: &CheckContext<'_>) -> Result<Vec<SmallDisk>> {
+fn create_small_ensemble(context: &CheckContext<'_>) -> Result<Vec<SmallDisk>> {
     let mut small = manifest();
     set(
         &mut small,
         "/spec/voters/resources",
         json!({ "limits": { "memory": "128Mi" }, "requests": { "memory": "128Mi" } }),
     )?;
-    bench.zke.kubectl.apply(NAMESPACE, &small)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    context.zke.kubectl.apply(NAMESPACE, &small)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let shrink = |pod: String| {
-        let volume = volume_of(bench.layout, &bench.zke, &format!("data-{pod}"))?;
+        let volume = volume_of(context.layout, &context.zke, &format!("data-{pod}"))?;
         let small = SmallDisk::on_loop_device(&volume, LARGE_BYTES, SMALL_BYTES)?;
-        replace(bench, &pod)?;
+        replace(context, &pod)?;
         Ok(small)
     };
-    bench.zke.pods()?.iter().map(pod_name).map(shrink).collect()
+    context
+        .zke
+        .pods()?
+        .iter()
+        .map(pod_name)
+        .map(shrink)
+        .collect()
 }
 
 /// Fills the volumes in `FILL_TIME`. Returns the number of znodes, and the time from the alert to the first refusal.
 fn fill_slowly(watch: &AlertMonitor<'_>) -> Result<(u32, Duration)> {
-    let bench = watch.bench;
+    let context = watch.context;
     for path in ["/app", QUEUE] {
-        plugin(bench, &["zk", bench.zke.name, "--", "create", path])?;
+        plugin(context, &["zk", context.zke.name, "--", "create", path])?;
     }
-    let status: Value =
-        serde_json::from_str(&plugin(bench, &["status", bench.zke.name, "-o", "json"])?)?;
+    let status: Value = serde_json::from_str(&plugin(
+        context,
+        &["status", context.zke.name, "-o", "json"],
+    )?)?;
     let limit = status
         .pointer("/ensembles/0/members/0/capacity/disk/limitBytes")
         .and_then(Value::as_u64);
@@ -142,7 +150,7 @@ fn fill_slowly(watch: &AlertMonitor<'_>) -> Result<(u32, Duration)> {
     let interval = watch.scale.wait(FILL_TIME) * NODE_BYTES / limit.max(NODE_BYTES);
     let low = watch.expected("ZkCapacityLow", "critical", &[("resource", "disk")]);
     let (began, mut fired) = (Instant::now(), None);
-    let nodes = fill(bench, |created| {
+    let nodes = fill(context, |created| {
         if fired.is_none()
             && watch
                 .prometheus
@@ -162,8 +170,11 @@ fn fill_slowly(watch: &AlertMonitor<'_>) -> Result<(u32, Duration)> {
 }
 
 /// Creates znodes until one is refused, and returns their number. The session must survive the refusal.
-fn fill(bench: &CheckContext<'_>, mut before_write: impl FnMut(u32) -> Result<()>) -> Result<u32> {
-    let mut client = connect::client(bench.service()?)?;
+fn fill(
+    context: &CheckContext<'_>,
+    mut before_write: impl FnMut(u32) -> Result<()>,
+) -> Result<u32> {
+    let mut client = connect::client(context.service()?)?;
     for created in 0..NODES_MAX {
         before_write(created)?;
         if !try_create(&mut client)? {
@@ -188,8 +199,8 @@ fn try_create(client: &mut Client) -> Result<bool> {
     }
 }
 
-fn wait_writable(bench: &CheckContext<'_>) -> Result<()> {
-    let mut client = connect::client(bench.service()?)?;
+fn wait_writable(context: &CheckContext<'_>) -> Result<()> {
+    let mut client = connect::client(context.service()?)?;
     wait_for("writes to resume", MINUTE, || {
         let is_created = try_create(&mut client).map_err(|error| error.to_string())?;
         is_created.then_some(()).ok_or("still refused".to_owned())
@@ -198,7 +209,7 @@ fn wait_writable(bench: &CheckContext<'_>) -> Result<()> {
 }
 
 fn wait_degraded(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     reason: &'static str,
     words: &'static [&'static str],
 ) -> Result<()> {
@@ -207,14 +218,14 @@ fn wait_degraded(
         reason,
         words,
     };
-    bench
+    context
         .progress
-        .say(wait_said(&bench.zke, &expected, MINUTE, Instant::now())?);
+        .say(wait_said(&context.zke, &expected, MINUTE, Instant::now())?);
     Ok(())
 }
 
 /// Runs the runbook's command that contains `keyword`, and returns its output.
-fn follow_runbook(bench: &CheckContext<'_>, keyword: &str) -> Result<String> {
+fn follow_runbook(context: &CheckContext<'_>, keyword: &str) -> Result<String> {
     let page = monitoring::text("docs/runbooks/ZkWritesRefused.md")?;
     let mut commands = page
         .split(['`', '\n'])
@@ -222,9 +233,9 @@ fn follow_runbook(bench: &CheckContext<'_>, keyword: &str) -> Result<String> {
     let command = commands.find(|command| command.contains(keyword));
     let command =
         command.with_context(|| format!("the runbook has no command with {keyword:?}"))?;
-    bench.progress.say(format!("kubectl {command}"));
+    context.progress.say(format!("kubectl {command}"));
     let fill_in = |word| match word {
-        "NAME" => bench.zke.name,
+        "NAME" => context.zke.name,
         "NAMESPACE" => NAMESPACE,
         "PATH" => QUEUE,
         word => word.trim_matches('\''),
@@ -235,7 +246,7 @@ fn follow_runbook(bench: &CheckContext<'_>, keyword: &str) -> Result<String> {
         .collect::<Vec<_>>()
         .as_slice()
     {
-        ["quorate", words @ ..] => plugin(bench, words),
-        words => bench.zke.kubectl.run(words),
+        ["quorate", words @ ..] => plugin(context, words),
+        words => context.zke.kubectl.run(words),
     }
 }

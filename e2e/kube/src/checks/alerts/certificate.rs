@@ -34,27 +34,27 @@ const LEFT: Duration = Duration::from_secs(5 * 3600);
 const RENEWED: Duration = Duration::from_secs(100 * 3600);
 
 /// Both severities fire after their `for` duration, and end when the servers have the renewed one.
-pub(in crate::checks) fn certificate_expires(bench: &CheckContext<'_>) -> Result<String> {
-    let bench = &CheckContext {
+pub(in crate::checks) fn certificate_expires(context: &CheckContext<'_>) -> Result<String> {
+    let context = &CheckContext {
         zke: Zke {
             name: ENSEMBLE,
-            ..bench.zke.clone()
+            ..context.zke.clone()
         },
-        ..*bench
+        ..*context
     };
     let authority = Authority::new("authority of the tests");
-    let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
+    let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     kubectl.apply(namespace, &secret(&authority, namespace, LIVED, LEFT))?;
     let mut wanted = manifest();
     set(&mut wanted, "/metadata/name", json!(ENSEMBLE))?;
     let tls = json!({ "client": { "mode": "Allow" }, "secretName": SECRET });
     set(&mut wanted, "/spec/tls", tls)?;
     kubectl.apply(namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = AlertMonitor::start(bench)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let watch = AlertMonitor::start(context)?;
     let seen = Instant::now();
-    let load = Load::start(bench.service()?, "/expiring", WRITERS)?;
-    let instances = bench.zke.instances()?;
+    let load = Load::start(context.service()?, "/expiring", WRITERS)?;
+    let instances = context.zke.instances()?;
     let both = ["warning", "critical"].map(|severity| {
         watch.expected(
             "ZkCertificateExpiring",
@@ -76,10 +76,10 @@ pub(in crate::checks) fn certificate_expires(bench: &CheckContext<'_>) -> Result
         ended = watch.ends(expected, renewed, RENEWED_WITHIN)?;
     }
     ensure!(
-        bench.zke.instances()? == instances,
+        context.zke.instances()? == instances,
         "servers were restarted for it: {instances:?}"
     );
-    let writes = nothing_lost(bench, load)?;
+    let writes = nothing_lost(context, load)?;
     watch.nothing_but(&["ZkCertificateExpiring", "ZkeDegraded"])?;
     kubectl.run(&["delete", "zke", ENSEMBLE, "--namespace", namespace])?;
     Ok(format!(

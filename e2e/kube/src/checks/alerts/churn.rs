@@ -24,12 +24,12 @@ const WINDOW: Duration = Duration::from_secs(15 * 60);
 const BETWEEN: usize = 200;
 
 /// The alert fires after the third or fourth, and ends when the kills have left the window.
-pub(in crate::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(in crate::checks) fn leaders_die(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
     }
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start(bench.service()?, "/churn", WRITERS)?;
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start(context.service()?, "/churn", WRITERS)?;
     let churn = watch.expected("ZkElectionChurn", "warning", &[]);
     let mut last = Instant::now();
     for kill in 0..KILLS {
@@ -40,11 +40,11 @@ pub(in crate::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String>
             watch.scale.interval(PAUSE).saturating_sub(last.elapsed())
         });
         last = Instant::now();
-        let leader = bench.zke.leader_pod()?;
-        kill_server(bench, &leader)?;
+        let leader = context.zke.leader_pod()?;
+        kill_server(context, &leader)?;
     }
     let fired = watch.fires(&churn, last, Duration::ZERO)?;
-    let writes = nothing_lost(bench, load)?;
+    let writes = nothing_lost(context, load)?;
     let ended = watch.ends(&churn, last, watch.scale.interval(WINDOW))?;
     watch.nothing_but(&["ZkElectionChurn"])?;
     Ok(format!(

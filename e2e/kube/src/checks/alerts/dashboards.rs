@@ -52,27 +52,27 @@ impl Query {
 
 /// Restarts the voters, kills the leader, has a spec and connections refused, and adds a tenant and two sites. Each query
 /// must return a number at some time.
-pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
     }
-    let zones = zones(bench)?;
+    let zones = zones(context)?;
     let mut wanted = with_observers(&zones, 3)?;
-    let apply = |wanted: &Value| bench.zke.kubectl.apply(bench.zke.namespace, wanted);
+    let apply = |wanted: &Value| context.zke.kubectl.apply(context.zke.namespace, wanted);
     set(
         &mut wanted,
         "/spec/tls",
         json!({ "client": { "mode": "Allow" } }),
     )?;
     apply(&wanted)?;
-    bench.zke.wait_ready(bench.progress, WORK_LIMIT)?;
+    context.zke.wait_ready(context.progress, WORK_LIMIT)?;
     let most = json!({ "maxClientCnxns": CONNECTIONS_MAX.to_string() });
     set(&mut wanted, "/spec/config", most)?;
     apply(&wanted)?;
-    bench.zke.wait_ready(bench.progress, WORK_LIMIT)?;
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start(bench.service()?, "/dashboards", WRITERS)?;
-    let mut open = queries(&bench.zke)?;
+    context.zke.wait_ready(context.progress, WORK_LIMIT)?;
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start(context.service()?, "/dashboards", WRITERS)?;
+    let mut open = queries(&context.zke)?;
     let all = open.len();
     open.retain(|query| !query.is_about_sites());
     let began = Instant::now();
@@ -85,15 +85,15 @@ pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Resul
     let policy = json!({ "clientFrom": [labels] });
     set(&mut refused, "/spec/networkPolicy", policy)?;
     apply(&refused)?;
-    look_until(&watch, &mut open, MINUTE, |_| degraded(bench)).context("a refused spec")?;
+    look_until(&watch, &mut open, MINUTE, |_| degraded(context)).context("a refused spec")?;
     apply(&wanted)?;
     until_ready(&watch, &mut open)?;
-    kill_server(bench, &bench.zke.leader_pod()?)?;
+    kill_server(context, &context.zke.leader_pod()?)?;
     until_ready(&watch, &mut open).context("the loss of the leader")?;
-    crowd(bench.service()?)?;
+    crowd(context.service()?)?;
     with_tenant_and_sites(&watch, &mut open)?;
-    let writes = nothing_lost(bench, load)?;
-    as_before(bench)?;
+    let writes = nothing_lost(context, load)?;
+    as_before(context)?;
     ensure!(
         open.is_empty(),
         "no answer to {} of {all} queries:\n{}",
@@ -113,7 +113,7 @@ fn paused_with_a_backup(
     open: &mut Vec<Query>,
     wanted: &Value,
 ) -> Result<()> {
-    let zke = &watch.bench.zke;
+    let zke = &watch.context.zke;
     let mut paused = wanted.clone();
     set(&mut paused, "/spec/updates", json!({ "paused": true }))?;
     set(
@@ -121,7 +121,7 @@ fn paused_with_a_backup(
         "/spec/backup",
         backups::on_volume("dashboards"),
     )?;
-    backups::with_volume(watch.bench, || {
+    backups::with_volume(watch.context, || {
         zke.kubectl.apply(zke.namespace, &paused)?;
         let both = "zke_waiting and on (ensemble) zke_backup_archived_at_seconds";
         let scraped = |_: &[Query]| Ok(!watch.prometheus.query(both)?.is_empty());
@@ -134,8 +134,8 @@ fn paused_with_a_backup(
 /// Creates a tenant and two sites, adds the standby's site queries to `open`, and polls until all are answered, for
 /// at most [`SEEN_LIMIT`].
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
-    tenants::with_quota(watch.bench, || {
-        sites::standby::with_small_standby(watch.bench, |standby| {
+    tenants::with_quota(watch.context, || {
+        sites::standby::with_small_standby(watch.context, |standby| {
             open.extend(queries(standby)?.into_iter().filter(Query::is_about_sites));
             let last = Instant::now();
             look_until(watch, open, SEEN_LIMIT + MINUTE, |open| {
@@ -191,7 +191,7 @@ fn reported(open: &[Query]) -> String {
 /// Looks at the queries until the ensemble is as wished.
 fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     look_until(watch, open, WORK_LIMIT, |_| {
-        let object = watch.bench.zke.get()?;
+        let object = watch.context.zke.get()?;
         let ready = condition(&object, "Ready").context("no condition Ready")?;
         Ok(ready.get("status") == Some(&json!("True"))
             && ready.get("observedGeneration") == object.pointer("/metadata/generation"))
@@ -199,8 +199,8 @@ fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
 }
 
 /// Whether the operator refuses what is asked for.
-fn degraded(bench: &CheckContext<'_>) -> Result<bool> {
-    let object = bench.zke.get()?;
+fn degraded(context: &CheckContext<'_>) -> Result<bool> {
+    let object = context.zke.get()?;
     let degraded = condition(&object, "Degraded").and_then(|c| c.get("status"));
     Ok(degraded == Some(&json!("True")))
 }

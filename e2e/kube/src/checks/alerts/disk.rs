@@ -21,22 +21,22 @@ const LEFT_PER_MILLE: u64 = 25;
 const FULL_FOR: Duration = Duration::from_secs(60);
 
 /// The critical alert names the pod, and ends when there is room again. `ZkCapacityLow` fires too, for that pod only.
-pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("the volumes of a cluster of somebody else stay as they are");
     }
-    let load = Load::start(bench.service()?, "/filled", WRITERS)?;
-    let leader = bench.zke.leader_pod()?;
-    let pods: Vec<String> = bench.zke.pods()?.iter().map(pod_name).collect();
+    let load = Load::start(context.service()?, "/filled", WRITERS)?;
+    let leader = context.zke.leader_pod()?;
+    let pods: Vec<String> = context.zke.pods()?.iter().map(pod_name).collect();
     let victim = pods.into_iter().find(|pod| *pod != leader);
     let victim = victim.context("no follower")?;
     let small = SmallDisk::new(&volume_of(
-        bench.layout,
-        &bench.zke,
+        context.layout,
+        &context.zke,
         &format!("data-{victim}"),
     )?)?;
-    replace(bench, &victim)?;
-    let watch = AlertMonitor::start(bench)?;
+    replace(context, &victim)?;
+    let watch = AlertMonitor::start(context)?;
     let full = watch.expected(
         "ZkDiskWillFill",
         "critical",
@@ -63,8 +63,8 @@ pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> 
     );
     drop(small);
     // What was under the small file system is old by now, and must not come back.
-    volume_loss::lose(bench, &load, &victim)?;
-    let writes = nothing_lost(bench, load)?;
+    volume_loss::lose(context, &load, &victim)?;
+    let writes = nothing_lost(context, load)?;
     Ok(format!(
         "the disk of {victim} was filled: ZkDiskWillFill fired after {:.0} s and ended {:.0} s after there was \
          room; {writes}",

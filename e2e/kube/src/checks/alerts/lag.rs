@@ -39,22 +39,22 @@ const ALONG: [&str; 4] = [
 ];
 
 /// Each is named with its pod and zone, and the alerts end when the lines are good again.
-pub(in crate::checks) fn networks_are_slow(bench: &CheckContext<'_>) -> Result<String> {
-    if foreign_kubeconfig(bench.layout).is_some() {
+pub(in crate::checks) fn networks_are_slow(context: &CheckContext<'_>) -> Result<String> {
+    if foreign_kubeconfig(context.layout).is_some() {
         bail!("the network of a cluster of somebody else stays as it is");
     }
-    let wanted = with_observers(&zones(bench)?, 3)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start_with(bench.service()?, "/slow", WRITERS, DATA_LEN)?;
-    let leader = bench.zke.leader_pod()?;
-    let follower = chosen(bench, |pod| {
+    let wanted = with_observers(&zones(context)?, 3)?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start_with(context.service()?, "/slow", WRITERS, DATA_LEN)?;
+    let leader = context.zke.leader_pod()?;
+    let follower = chosen(context, |pod| {
         role(pod) == Some("voter") && pod_name(pod) != leader
     })?;
-    let observer = chosen(bench, |pod| role(pod) == Some("observer"))?;
+    let observer = chosen(context, |pod| role(pod) == Some("observer"))?;
     let from = Instant::now();
-    let slow = [slow(bench, &follower)?, slow(bench, &observer)?];
+    let slow = [slow(context, &follower)?, slow(context, &observer)?];
     let voter_lags = about(&watch, "ZkVoterSyncLag", &follower)?;
     let observer_lags = about(&watch, "ZkObserverSyncLag", &observer)?;
     let window = watch.scale.interval(WINDOW);
@@ -68,9 +68,9 @@ pub(in crate::checks) fn networks_are_slow(bench: &CheckContext<'_>) -> Result<S
     drop(slow);
     let observer_ended = watch.ends(&observer_lags, good, CATCH_UP_LIMIT + window)?;
     let voter_ended = watch.ends(&voter_lags, good, CATCH_UP_LIMIT + window)?;
-    let writes = nothing_lost(bench, load)?;
+    let writes = nothing_lost(context, load)?;
     watch.nothing_but(&ALONG)?;
-    as_before(bench)?;
+    as_before(context)?;
     Ok(format!(
         "{RATE} to {follower}: ZkVoterSyncLag fired after {:.0} s and ended after {:.0} s; to {observer}: \
          ZkObserverSyncLag fired after {:.0} s and ended after {:.0} s; {writes}",
@@ -81,18 +81,18 @@ pub(in crate::checks) fn networks_are_slow(bench: &CheckContext<'_>) -> Result<S
     ))
 }
 
-fn chosen(bench: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
-    let pods = bench.zke.pods()?;
+fn chosen(context: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
+    let pods = context.zke.pods()?;
     let found = pods.iter().find(|pod| which(pod));
     Ok(pod_name(found.context("no such pod")?))
 }
 
 /// Limits the link to a pod until the result is dropped.
-pub(in crate::checks) fn slow(bench: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
-    let pod = pod(bench, name)?;
+pub(in crate::checks) fn slow(context: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
+    let pod = pod(context, name)?;
     let word = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str);
     PodThrottle::new(
-        &node(bench, &pod)?,
+        &node(context, &pod)?,
         word("/status/podIP").context("a pod without an address")?,
         RATE,
     )

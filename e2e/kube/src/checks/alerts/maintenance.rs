@@ -34,11 +34,11 @@ const BEFORE: (u8, usize) = (3, 3);
 const SIZES: [(u8, usize); 4] = [(5, 3), (5, 6), (3, 6), BEFORE];
 
 /// None of the alerts fires.
-pub(in crate::checks) fn planned_work_is_quiet(bench: &CheckContext<'_>) -> Result<String> {
-    let zones = zones(bench)?;
-    size(bench, &zones, BEFORE, 0)?;
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start(bench.service()?, "/planned", WRITERS)?;
+pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Result<String> {
+    let zones = zones(context)?;
+    size(context, &zones, BEFORE, 0)?;
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start(context.service()?, "/planned", WRITERS)?;
     let began = Instant::now();
     let mut rounds = 0;
     let mut passed_on = 0;
@@ -48,17 +48,17 @@ pub(in crate::checks) fn planned_work_is_quiet(bench: &CheckContext<'_>) -> Resu
         }
         rounds += 1;
         let name = format!("round {rounds}, {sizes:?}");
-        bench.progress.say(&name);
-        size(bench, &zones, *sizes, rounds).with_context(|| name.clone())?;
+        context.progress.say(&name);
+        size(context, &zones, *sizes, rounds).with_context(|| name.clone())?;
         load.wait_more(BETWEEN, DONE_LIMIT)?;
-        passed_on += transfer_leadership(bench).with_context(|| name.clone())?;
+        passed_on += transfer_leadership(context).with_context(|| name.clone())?;
         load.wait_more(BETWEEN, DONE_LIMIT)?;
         watch.nothing_at_all().context(name)?;
     }
     let gap = load.longest_gap_since(began);
-    let writes = nothing_lost(bench, load)?;
+    let writes = nothing_lost(context, load)?;
     watch.nothing_at_all()?;
-    as_before(bench)?;
+    as_before(context)?;
     Ok(format!(
         "{rounds} changes of the number of servers with a restart of all of them each, and {passed_on} leads that \
          were passed on, in {:.0} s: no alert; longest write gap {:.2} s; {writes}",
@@ -69,7 +69,7 @@ pub(in crate::checks) fn planned_work_is_quiet(bench: &CheckContext<'_>) -> Resu
 
 /// Asks for so many servers, and for a restart of all of them by a change of their template.
 fn size(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     zones: &Zones,
     (voters, observers): (u8, usize),
     round: usize,
@@ -79,27 +79,27 @@ fn size(
     let template = json!({ "annotations": { "example.com/round": round.to_string() } });
     set(&mut wanted, "/spec/voters/template", template.clone())?;
     set(&mut wanted, "/spec/observers/template", template)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, DONE_LIMIT)
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    context.zke.wait_ready(context.progress, DONE_LIMIT)
 }
 
 /// Transfers the leadership to each voter in turn, by the plugin; how many times.
-fn transfer_leadership(bench: &CheckContext<'_>) -> Result<usize> {
-    let pods = bench.zke.pods()?;
+fn transfer_leadership(context: &CheckContext<'_>) -> Result<usize> {
+    let pods = context.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
     let mut done = 0;
     for voter in voters.map(pod_name) {
-        if voter == bench.zke.leader_pod()? {
+        if voter == context.zke.leader_pod()? {
             continue;
         }
         let mut command = Command::new(binary("QUORATE_PLUGIN_BIN")?);
         command
             .arg("--kubeconfig")
-            .arg(bench.zke.kubectl.kubeconfig())
-            .args(["--namespace", bench.zke.namespace])
-            .args(["transfer", bench.zke.name, "--to", &voter]);
+            .arg(context.zke.kubectl.kubeconfig())
+            .args(["--namespace", context.zke.namespace])
+            .args(["transfer", context.zke.name, "--to", &voter]);
         shell::run(&mut command)?;
-        bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+        context.zke.wait_ready(context.progress, READY_LIMIT)?;
         done += 1;
     }
     Ok(done)

@@ -16,18 +16,18 @@ const WRITERS: usize = 1;
 const ABSENT_FOR: Duration = Duration::from_secs(600);
 
 /// The alert fires after its `for` duration, and ends when operators are back; the ensemble serves on.
-pub(in crate::checks) fn operators_are_gone(bench: &CheckContext<'_>) -> Result<String> {
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start(bench.service()?, "/no-operator", WRITERS)?;
+pub(in crate::checks) fn operators_are_gone(context: &CheckContext<'_>) -> Result<String> {
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start(context.service()?, "/no-operator", WRITERS)?;
     let absent = ExpectedAlert::of_all("ZkeOperatorAbsent", "warning");
     let gone = Instant::now();
-    let stopped = StoppedOperator::new(bench.zke.kubectl)?;
+    let stopped = StoppedOperator::new(context.zke.kubectl)?;
     let fired = watch.fires(&absent, gone, watch.scale.wait(ABSENT_FOR))?;
     let back = Instant::now();
     drop(stopped);
     let ended = watch.ends(&absent, back, Duration::ZERO)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let writes = nothing_lost(bench, load)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let writes = nothing_lost(context, load)?;
     watch.nothing_but(&[])?;
     Ok(format!(
         "ZkeOperatorAbsent fired after {:.0} s and ended {:.0} s after operators were wanted again; {writes}",

@@ -50,12 +50,12 @@ struct Case<'a> {
 }
 
 /// Writes go on, the condition and the alert say so, and the backup catches up.
-pub(in crate::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String> {
-    let mut cases = concurrently(FAULTS, |(name, fault)| Case::start(bench, name, fault))?;
-    let watch = AlertMonitor::start(bench)?;
+pub(in crate::checks) fn stores_fail(context: &CheckContext<'_>) -> Result<String> {
+    let mut cases = concurrently(FAULTS, |(name, fault)| Case::start(context, name, fault))?;
+    let watch = AlertMonitor::start(context)?;
     let first = cases.first().map(|case| case.zke.client_address());
     let locks = first
-        .map(|address| LibraryClients::start(bench.progress, address?))
+        .map(|address| LibraryClients::start(context.progress, address?))
         .transpose()?;
 
     let began = Instant::now();
@@ -91,7 +91,7 @@ pub(in crate::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String>
     ));
     watch.nothing_but(&["ZkBackupFailing"])?;
     reported.extend(locks.map(LibraryClients::finish).transpose()?);
-    reported.extend(concurrently(cases, |case| case.has_caught_up(bench))?);
+    reported.extend(concurrently(cases, |case| case.has_caught_up(context))?);
     Ok(reported.join("\n      "))
 }
 
@@ -111,17 +111,17 @@ fn concurrently<T: Send, R: Send>(
 }
 
 impl<'a> Case<'a> {
-    fn start(bench: &CheckContext<'a>, name: &'a str, fault: StoreFault) -> Result<Self> {
+    fn start(context: &CheckContext<'a>, name: &'a str, fault: StoreFault) -> Result<Self> {
         let zke = Zke {
             name,
-            ..bench.zke.clone()
+            ..context.zke.clone()
         };
-        let store = S3::start(bench.layout.node(1)?.address().parse()?)?;
-        let place = in_s3(bench, name, &store)?;
+        let store = S3::start(context.layout.node(1)?.address().parse()?)?;
+        let place = in_s3(context, name, &store)?;
         let mut manifest = with_name(&zke, 1)?;
         set(&mut manifest, "/spec/backup", place.clone())?;
         zke.kubectl.apply(zke.namespace, &manifest)?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         wait_proven(&zke, UPLOADED_LIMIT)?;
         let load = Load::start(zke.client_address()?, "/load", 1)?;
         Ok(Self {
@@ -148,13 +148,13 @@ impl<'a> Case<'a> {
     }
 
     /// A restore has all writes, also those of the time without a store.
-    fn has_caught_up(self, bench: &CheckContext<'_>) -> Result<String> {
+    fn has_caught_up(self, context: &CheckContext<'_>) -> Result<String> {
         let (zke, written) = (&self.zke, self.load.finish()?);
         ensure!(!written.is_empty(), "nothing was written");
-        plugin(bench, &["backup", zke.name])?;
+        plugin(context, &["backup", zke.name])?;
         delete(zke)?;
         begin(zke, 1, &self.place)?;
-        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        zke.wait_ready(context.progress, READY_LIMIT)?;
         check_writes(&mut connect::client(zke.client_address()?)?, &written)?;
         delete(zke)?;
         Ok(format!(

@@ -37,15 +37,15 @@ impl Drop for IsolatedNode {
 }
 
 /// The alerts about the voter and about the observer fire, and end when the zone is back.
-pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let wanted = with_observers(&zones(bench)?, 3)?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = AlertMonitor::start(bench)?;
-    let load = Load::start(bench.service()?, "/zone-cut", WRITERS)?;
-    let node = victim(bench, true)?;
-    let voter = bench.zke.leader_pod()?;
+pub(in crate::checks) fn zone_is_cut(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let wanted = with_observers(&zones(context)?, 3)?;
+    context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
+    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    let watch = AlertMonitor::start(context)?;
+    let load = Load::start(context.service()?, "/zone-cut", WRITERS)?;
+    let node = victim(context, true)?;
+    let voter = context.zke.leader_pod()?;
     let zone = node.zone();
     let at_risk = watch.expected("ZkQuorumAtRisk", "warning", &[]);
     let empty = watch.expected("ZkObserverZoneEmpty", "warning", &[("zone", &zone)]);
@@ -58,11 +58,11 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
     drop(cut);
     let risk_ended = watch.ends(&at_risk, back, Duration::ZERO)?;
     let empty_ended = watch.ends(&empty, back, Duration::ZERO)?;
-    let writes = nothing_lost(bench, load)?;
+    let writes = nothing_lost(context, load)?;
     watch.nothing_but(&ALONG)?;
-    as_before(bench)?;
-    wait_nodes_recovered(bench)?;
-    spread_again(bench, &voter)?;
+    as_before(context)?;
+    wait_nodes_recovered(context)?;
+    spread_again(context, &voter)?;
     Ok(format!(
         "the leader's zone {zone} was cut off: ZkQuorumAtRisk fired after {:.0} s and ended {:.0} s after it was \
          back, ZkObserverZoneEmpty {:.0} s and {:.0} s; {writes}",
@@ -75,8 +75,8 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
 
 /// Kubernetes evicts the voter in an outage of more than five minutes. Its volume belongs to no zone, so it may have
 /// come back in another one, which would make an alert fire in later checks.
-fn spread_again(bench: &CheckContext<'_>, voter: &str) -> Result<()> {
-    let zke = &bench.zke;
+fn spread_again(context: &CheckContext<'_>, voter: &str) -> Result<()> {
+    let zke = &context.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
     wait_for("a voter in each zone", READY_LIMIT, || {
         let object = zke.get().map_err(|error| error.to_string())?;
@@ -86,5 +86,5 @@ fn spread_again(bench: &CheckContext<'_>, voter: &str) -> Result<()> {
             _ => Err(format!("{spread:?}")),
         }
     })?;
-    zke.wait_ready(bench.progress, READY_LIMIT)
+    zke.wait_ready(context.progress, READY_LIMIT)
 }

@@ -32,13 +32,13 @@ pub(super) struct Kill {
 
 /// Does `work`, and at each new state of the migration kills the operators, or every third time the leader.
 pub(super) fn during(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     work: impl FnOnce() -> Result<()>,
 ) -> Result<Vec<Kill>> {
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         let killer = scope.spawn(|| {
-            let zke = &bench.zke;
+            let zke = &context.zke;
             let watch = Watch::start(zke.kubectl, zke.namespace, "zkensemble", zke.name)?;
             let (mut seen, mut kills) = (Vec::new(), Vec::new());
             while !is_done.load(Ordering::Relaxed) {
@@ -58,11 +58,11 @@ pub(super) fn during(
                 seen.push(point);
                 let leader = at("/status/leader/pod");
                 let leader = leader.as_str().filter(|_| seen.len() % 3 == 0);
-                bench.progress.say(format!(
+                context.progress.say(format!(
                     "{state}, moved {moved}, {members} old pods: killing {}",
                     leader.unwrap_or("the operators")
                 ));
-                kills.push(kill(bench, leader)?);
+                kills.push(kill(context, leader)?);
             }
             Ok(kills)
         });
@@ -74,13 +74,13 @@ pub(super) fn during(
 }
 
 /// Kills this leader, or else the operators.
-fn kill(bench: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
-    let kubectl = bench.zke.kubectl;
+fn kill(context: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
+    let kubectl = context.zke.kubectl;
     let began = Instant::now();
     if let Some(pod) = leader {
         // Not by force, which would let two servers of one id run at once.
         let options = ["--grace-period=1", "--wait=false", "--ignore-not-found"];
-        let words = ["delete", "pod", pod, "--namespace", bench.zke.namespace];
+        let words = ["delete", "pod", pod, "--namespace", context.zke.namespace];
         kubectl.run(&[&words[..], &options].concat())?;
     } else {
         delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?)?;

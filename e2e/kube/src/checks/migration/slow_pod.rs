@@ -14,12 +14,12 @@ use crate::old_ensemble::Origin;
 use crate::zke::{condition, is_true};
 
 fn wait_until(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     what: &str,
     holds: impl Fn(&Value) -> Result<bool>,
 ) -> Result<Value> {
-    bench.progress.wait(what, READY_LIMIT, || {
-        let object = bench.zke.get()?;
+    context.progress.wait(what, READY_LIMIT, || {
+        let object = context.zke.get()?;
         Ok(match holds(&object)? {
             true => PollResult::Done(object),
             false => PollResult::Waiting(
@@ -31,8 +31,8 @@ fn wait_until(
     })
 }
 
-pub(super) fn switch(bench: &CheckContext<'_>, origin: Origin) -> Result<String> {
-    let (kubectl, namespace, name) = (bench.zke.kubectl, bench.zke.namespace, bench.zke.name);
+pub(super) fn switch(context: &CheckContext<'_>, origin: Origin) -> Result<String> {
+    let (kubectl, namespace, name) = (context.zke.kubectl, context.zke.namespace, context.zke.name);
     let run = |words: &[&str]| kubectl.run(&[words, &["--namespace", namespace]].concat());
     run(&[
         "annotate",
@@ -42,7 +42,7 @@ pub(super) fn switch(bench: &CheckContext<'_>, origin: Origin) -> Result<String>
     ])?;
     let stage = json!({"spec": {"migration": {"stage": "Switch"}}}).to_string();
     run(&["patch", "zke", name, "--type=merge", "--patch", &stage])?;
-    let object = wait_until(bench, "the second vote to move", |object| {
+    let object = wait_until(context, "the second vote to move", |object| {
         Ok(object.pointer("/status/migration/moved/1").is_some())
     })?;
     let leader = object
@@ -54,11 +54,11 @@ pub(super) fn switch(bench: &CheckContext<'_>, origin: Origin) -> Result<String>
     nodes("cordon")?;
     let outage =
         run(&["delete", "pod", leader, "--grace-period=1", "--wait=false"]).and_then(|_| {
-            wait_until(bench, "an outage with unready voters", |object| {
+            wait_until(context, "an outage with unready voters", |object| {
                 let degraded = condition(object, "Degraded").and_then(|c| c.get("reason"));
                 let is_ready = |pod: &Value| is_true(pod, "Ready");
                 Ok(degraded == Some(&json!("QuorumLost"))
-                    && !bench.zke.pods()?.iter().any(is_ready))
+                    && !context.zke.pods()?.iter().any(is_ready))
             })
         });
     nodes("uncordon")?;
@@ -70,11 +70,11 @@ pub(super) fn switch(bench: &CheckContext<'_>, origin: Origin) -> Result<String>
         "Degraded does not name {leader}: {degraded}"
     );
     let began = Instant::now();
-    wait_until(bench, "a leader", |object| {
+    wait_until(context, "a leader", |object| {
         Ok(is_true(object, "QuorumAvailable"))
     })?;
     let took = began.elapsed();
-    plugin(bench, &["migrate", name, "--yes", "--timeout-s", "300"])?;
+    plugin(context, &["migrate", name, "--yes", "--timeout-s", "300"])?;
     Ok(format!(
         "{leader} died with the votes {} moved; a leader {:.0} s after its pod could be scheduled",
         moved.unwrap_or_default(),

@@ -17,26 +17,26 @@ use crate::connect;
 use crate::zke::{condition, is_true, node_name, pod_name, text_at};
 
 /// The voter must return on another node, with all data, while its own node is still away.
-pub(in crate::checks) fn replaces_a_zonal_volume(bench: &CheckContext<'_>) -> Result<String> {
-    ensure_own_cluster(bench)?;
-    let summary = bench.in_namespace("advice", |bench| {
-        let zke = &bench.zke;
+pub(in crate::checks) fn replaces_a_zonal_volume(context: &CheckContext<'_>) -> Result<String> {
+    ensure_own_cluster(context)?;
+    let summary = context.in_namespace("advice", |context| {
+        let zke = &context.zke;
         let mut manifest = manifest();
         set(
             &mut manifest,
             "/spec/voters/storage/storageClassName",
             json!("zonal"),
         )?;
-        bench.apply_ready(&manifest)?;
-        let mut client = connect::client(bench.service()?)?;
+        context.apply_ready(&manifest)?;
+        let mut client = connect::client(context.service()?)?;
         let path = client.create("/kept", b"data", flags::PERSISTENT)?;
         client.close()?;
-        let (node, pods) = (victim(bench, false)?, zke.pods()?);
+        let (node, pods) = (victim(context, false)?, zke.pods()?);
         let pod = pods.iter().find(|pod| node_name(pod) == node.name);
         let pod = pod_name(pod.context("no voter on the node")?);
 
         let began = Instant::now();
-        let outage = NodeOutage::new(bench.layout, &node)?;
+        let outage = NodeOutage::new(context.layout, &node)?;
         zke.run(&[
             "wait",
             "node",
@@ -46,10 +46,10 @@ pub(in crate::checks) fn replaces_a_zonal_volume(bench: &CheckContext<'_>) -> Re
         ])?;
         // Kubernetes would evict the pod after five minutes. As then, no kubelet confirms the deletion.
         zke.run(&["delete", "pod", &pod, "--grace-period=1", "--wait=false"])?;
-        bench.wait_condition("Ready", "False")?;
-        let commands = follow_advice(bench)?;
+        context.wait_condition("Ready", "False")?;
+        let commands = follow_advice(context)?;
         let took = began.elapsed().as_secs_f32();
-        check_all_there(bench, &BTreeMap::from([(path, b"data".to_vec())]))?;
+        check_all_there(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
         outage.comes_back()?;
         Ok(format!(
             "ready {took:.0} s after the loss, by: {}",
@@ -57,15 +57,15 @@ pub(in crate::checks) fn replaces_a_zonal_volume(bench: &CheckContext<'_>) -> Re
         ))
     })?;
     // The node's outage has also hit the shared ensemble.
-    bench.wait_healthy(3)?;
+    context.wait_healthy(3)?;
     Ok(summary)
 }
 
 /// Runs the deletions that `Degraded` advises until the ensemble is ready, and returns them.
-fn follow_advice(bench: &CheckContext<'_>) -> Result<Vec<String>> {
+fn follow_advice(context: &CheckContext<'_>) -> Result<Vec<String>> {
     let mut followed = Vec::new();
-    bench.progress.wait("the advice", READY_LIMIT * 2, || {
-        let object = bench.zke.get()?;
+    context.progress.wait("the advice", READY_LIMIT * 2, || {
+        let object = context.zke.get()?;
         if is_true(&object, "Ready") {
             return Ok(PollResult::Done(()));
         }
@@ -75,10 +75,10 @@ fn follow_advice(bench: &CheckContext<'_>) -> Result<Vec<String>> {
             // The status lags behind, and repeating a command would delete the object's replacement.
             let command = format!("kubectl {}", words.join(" "));
             if !followed.contains(&command) {
-                bench.progress.say(&command);
+                context.progress.say(&command);
                 // kubectl's own wait can miss that a StatefulSet has recreated a pod, and then never ends.
                 words.push("--wait=false");
-                bench.zke.kubectl.run(&words)?;
+                context.zke.kubectl.run(&words)?;
                 followed.push(command);
             }
         }

@@ -107,7 +107,7 @@ pub(super) struct ApacheEnsemble<'a> {
 impl<'a> ApacheEnsemble<'a> {
     /// Creates the machines, publishes their names in the namespace of `site`, and starts the servers.
     pub(super) fn start(site: &'a Site<'a>, settings: Settings) -> Result<Self> {
-        let (progress, layout) = (site.bench().progress, site.bench().layout);
+        let (progress, layout) = (site.context().progress, site.context().layout);
         let mut machines = Vec::new();
         for (node, id) in layout.machines().into_iter().zip(1..) {
             let machine = Machine {

@@ -40,7 +40,7 @@ pub(super) fn explain(sites: &[&Site<'_>], outcome: Result<String>) -> Result<St
 fn print_state(site: &Site<'_>) -> Result<()> {
     eprintln!("{}", site.run(&["get", "pods", "--output=wide"])?);
     eprintln!("{}", site.run(&["get", "zke", ENSEMBLE, CONDITIONS])?);
-    let object = site.bench().zke.get()?;
+    let object = site.context().zke.get()?;
     for pointer in [
         "/spec/site",
         "/status/site",

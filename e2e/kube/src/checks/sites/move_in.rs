@@ -30,19 +30,21 @@ const STATIC: Settings = Settings {
 };
 
 /// A blocked port holds the votes back at first.
-pub(in crate::checks) fn dynamic_members(bench: &CheckContext<'_>) -> Result<String> {
-    run(bench, DYNAMIC)
+pub(in crate::checks) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
+    run(context, DYNAMIC)
 }
 
 /// A server that stays static keeps following the leader, and ignores its reconfigurations.
-pub(in crate::checks) fn static_members(bench: &CheckContext<'_>) -> Result<String> {
-    run(bench, STATIC)
+pub(in crate::checks) fn static_members(context: &CheckContext<'_>) -> Result<String> {
+    run(context, STATIC)
 }
 
 /// The servers have their client port only in `clientPort`.
-pub(in crate::checks) fn static_members_without_ports(bench: &CheckContext<'_>) -> Result<String> {
+pub(in crate::checks) fn static_members_without_ports(
+    context: &CheckContext<'_>,
+) -> Result<String> {
     run(
-        bench,
+        context,
         Settings {
             lists_client_ports: false,
             ..STATIC
@@ -50,9 +52,9 @@ pub(in crate::checks) fn static_members_without_ports(bench: &CheckContext<'_>) 
     )
 }
 
-fn run(bench: &CheckContext<'_>, settings: Settings) -> Result<String> {
-    on_host(bench, || {
-        let site = Site::prepare(bench, "cloud", 9..=11, 2)?;
+fn run(context: &CheckContext<'_>, settings: Settings) -> Result<String> {
+    on_host(context, || {
+        let site = Site::prepare(context, "cloud", 9..=11, 2)?;
         let mut apache = ApacheEnsemble::start(&site, settings)?;
         let outcome = move_in_and_back(&site, &mut apache, settings);
         explain(&[&site], outcome.inspect_err(|_| apache.print_state()))
@@ -114,7 +116,7 @@ fn block_and_open_a_port(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result
 /// Follows the condition's guidance, server by server, with two mistakes: the role is Voter from the start, and the last
 /// server is at first restarted without `reconfigEnabled`.
 fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> {
-    let progress = site.bench().progress;
+    let progress = site.context().progress;
     site.wait_condition(MOVABLE, "False", Some("StaticMembers"), &[])?;
     site.set_role("Voter")?;
     for _ in 1..apache.machines.len() {
@@ -159,7 +161,7 @@ fn next_step<'a>(
     apache: &'a ApacheEnsemble<'_>,
 ) -> Result<(&'a Machine, Settings)> {
     eventually(
-        site.bench().progress,
+        site.context().progress,
         "guidance for a static server",
         || {
             let message = site.condition(MOVABLE, "False", Some("StaticMembers"))?;
@@ -187,7 +189,7 @@ fn next_step<'a>(
 fn check_no_vote_moves(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result<()> {
     site.wait_condition(MOVABLE, "False", None, &[])?;
     let old: Vec<i64> = apache.ids().into_iter().map(i64::from).collect();
-    consistently(site.bench().progress, "no vote moves", || {
+    consistently(site.context().progress, "no vote moves", || {
         for report in site.reports()? {
             ensure!(
                 report.config.voters == old,

@@ -15,10 +15,10 @@ use crate::zke::{uid, uids};
 /// The cluster's StorageClass that is not the default.
 const NEW_CLASS: &str = "zonal";
 
-pub(in crate::checks) fn to_another_namespace(bench: &CheckContext<'_>) -> Result<String> {
-    on_host(bench, || {
-        let old = Site::prepare(bench, "old", 1..=3, 2)?;
-        let new = Site::prepare(bench, "new", 9..=11, 3)?;
+pub(in crate::checks) fn to_another_namespace(context: &CheckContext<'_>) -> Result<String> {
+    on_host(context, || {
+        let old = Site::prepare(context, "old", 1..=3, 2)?;
+        let new = Site::prepare(context, "new", 9..=11, 3)?;
         explain(&[&old, &new], relocate(&old, &new))
     })
 }
@@ -68,40 +68,44 @@ fn relocate(old: &Site<'_>, new: &Site<'_>) -> Result<String> {
 /// Adds `spec.site`, and waits for the rolling restart that mounts its Secret. Returns the manifest as a backup of the
 /// cluster might have it: with a permission to found an ensemble, which is valid only for the present object.
 fn become_site(old: &Site<'_>) -> Result<Value> {
-    let bench = old.bench();
-    let before = uids(&bench.zke.pods()?);
+    let context = old.context();
+    let before = uids(&context.zke.pods()?);
     let mut manifest = old.manifest("Voter", &[])?;
     old.apply(&manifest)?;
-    eventually(bench.progress, "the restart of the old servers", || {
-        let left = uids(&bench.zke.pods()?).intersection(&before).count();
+    eventually(context.progress, "the restart of the old servers", || {
+        let left = uids(&context.zke.pods()?).intersection(&before).count();
         ensure!(left == 0, "{left} to go");
         Ok(())
     })?;
     old.wait_voters(&ids_of(&[old]))?;
     old.wait_ready()?;
-    let found = json!({ "quorate.dev/found": uid(&bench.zke.get()?) });
+    let found = json!({ "quorate.dev/found": uid(&context.zke.get()?) });
     set(&mut manifest, "/metadata/annotations", found)?;
     Ok(manifest)
 }
 
 /// Deletes the old object with its volumes, and has the new site remove its record.
 fn remove(old: &Site<'_>, new: &Site<'_>) -> Result<()> {
-    backups::delete(&old.bench().zke)?;
+    backups::delete(&old.context().zke)?;
     new.change(&json!({ "removedSites": [old.name] }))?;
-    eventually(new.bench().progress, "the removal of the old site", || {
-        let sites = new.listed_sites()?;
-        let names: Vec<&str> = sites
-            .iter()
-            .filter_map(|site| site.get("name")?.as_str())
-            .collect();
-        ensure!(names == [new.name], "the sites are {names:?}");
-        Ok(())
-    })?;
+    eventually(
+        new.context().progress,
+        "the removal of the old site",
+        || {
+            let sites = new.listed_sites()?;
+            let names: Vec<&str> = sites
+                .iter()
+                .filter_map(|site| site.get("name")?.as_str())
+                .collect();
+            ensure!(names == [new.name], "the sites are {names:?}");
+            Ok(())
+        },
+    )?;
     new.wait_ready()
 }
 
 fn check_stays_without_ensemble(old: &Site<'_>) -> Result<()> {
-    let progress = old.bench().progress;
+    let progress = old.context().progress;
     eventually(progress, "the empty servers of the old site", || {
         old.reports()
     })?;

@@ -83,7 +83,7 @@ impl<'a> Site<'a> {
     }
 
     /// Returns the context of the site's `ZkEnsemble`.
-    pub(super) fn bench(&self) -> CheckContext<'_> {
+    pub(super) fn context(&self) -> CheckContext<'_> {
         let zke = Zke {
             kubectl: self.kubectl(),
             namespace: &self.namespace,
@@ -171,13 +171,13 @@ impl<'a> Site<'a> {
     /// Waits until the site reports that it has no ensemble, and then lets it start one.
     pub(super) fn found(&self) -> Result<()> {
         self.wait_condition("Ready", "False", Some("NotJoined"), &[])?;
-        plugin(&self.bench(), &["site", "found", ENSEMBLE, "--yes"])?;
+        plugin(&self.context(), &["site", "found", ENSEMBLE, "--yes"])?;
         self.wait_ready()
     }
 
     pub(super) fn wait_ready(&self) -> Result<()> {
         let ready = self
-            .bench()
+            .context()
             .zke
             .wait_ready(self.cluster.progress, STAGE_LIMIT);
         ready.with_context(|| format!("site {}", self.name))
@@ -190,7 +190,7 @@ impl<'a> Site<'a> {
         status: &str,
         reason: Option<&str>,
     ) -> Result<String> {
-        let object = self.bench().zke.get()?;
+        let object = self.context().zke.get()?;
         let found = condition(&object, kind).context("no such condition")?;
         let text = |key| found.get(key).and_then(Value::as_str).unwrap_or_default();
         let is_current = found.get("observedGeneration") == object.pointer("/metadata/generation");
@@ -225,7 +225,7 @@ impl<'a> Site<'a> {
 
     /// Returns `status.site`.
     pub(super) fn status(&self) -> Result<Value> {
-        let object = self.bench().zke.get()?;
+        let object = self.context().zke.get()?;
         object
             .pointer("/status/site")
             .cloned()
@@ -259,7 +259,7 @@ impl<'a> Site<'a> {
 
     /// Queries each of the site's servers. Fails if one is missing or does not answer.
     pub(super) fn reports(&self) -> Result<Vec<StatusPage>> {
-        let pods = self.bench().pods()?;
+        let pods = self.context().pods()?;
         ensure!(
             pods.len() == self.ids.len(),
             "site {} has {} pods",

@@ -28,10 +28,10 @@ const PROMOTE: [&str; 5] = ["site", "promote", ENSEMBLE, "--yes", "--timeout-s=1
 const DIVERGED: &str = "/diverged";
 
 /// The votes move to the standby and back. No session or write may be lost.
-pub(in crate::checks) fn switchover(bench: &CheckContext<'_>) -> Result<String> {
-    with_sites(bench, |east, west| {
+pub(in crate::checks) fn switchover(context: &CheckContext<'_>) -> Result<String> {
+    with_sites(context, |east, west| {
         let clients = start_clients(east.address, west)?;
-        refused(&west.bench(), &PROMOTE, "has a quorum")?;
+        refused(&west.context(), &PROMOTE, "has a quorum")?;
         for (from, to) in [(east, west), (west, east)] {
             switch_over(from, to)?;
             clients.wait_all()?;
@@ -42,21 +42,21 @@ pub(in crate::checks) fn switchover(bench: &CheckContext<'_>) -> Result<String> 
 
 /// The primary's node fails. When it returns, its servers are a quorum of their old config, but must not use it: every
 /// write that they acknowledge from then on must be in the new history.
-pub(in crate::checks) fn primary_is_lost(bench: &CheckContext<'_>) -> Result<String> {
-    with_sites(bench, |east, west| {
+pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<String> {
+    with_sites(context, |east, west| {
         // Readiness must not hide a server that briefly serves its old history.
         let east_pods = east.address_of_all_pods()?;
         let mut clients = start_clients(east_pods, west)?;
         let replicated = replicated_writes(&clients, east_pods, west)?;
         clients.stop_lock()?;
-        let outage = NodeOutage::new(bench.layout, &east.node)?;
+        let outage = NodeOutage::new(context.layout, &east.node)?;
         promote(west, east, &mut clients, &[west.address, east_pods])?;
         let at_risk = clients.writer(east_pods)?.acknowledged_so_far();
         outage.comes_back()?;
         let exported = rejoin(east, west)?;
         let lost = allow_loss(&mut clients, at_risk, &exported, &replicated)?;
         // The old primary still has the role Voter, but must not take its votes back.
-        consistently(bench.progress, "the fenced site gets no vote", || {
+        consistently(context.progress, "the fenced site gets no vote", || {
             west.check_voters(&ids_of(&[west]))
         })?;
         clients.wait_all()?;
@@ -67,8 +67,8 @@ pub(in crate::checks) fn primary_is_lost(bench: &CheckContext<'_>) -> Result<Str
 
 /// Follows the manual with a delay between the sites: a drill, a promotion while the primary serves but is cut off, the
 /// decision about the primary's writes, and a switchover back. Only exported writes may be lost.
-pub(in crate::checks) fn drill_failover_failback(bench: &CheckContext<'_>) -> Result<String> {
-    with_sites(bench, |east, west| {
+pub(in crate::checks) fn drill_failover_failback(context: &CheckContext<'_>) -> Result<String> {
+    with_sites(context, |east, west| {
         let _delays = [
             EgressDelay::start(&east.node, DELAY)?,
             EgressDelay::start(&west.node, DELAY)?,
@@ -87,9 +87,11 @@ pub(in crate::checks) fn drill_failover_failback(bench: &CheckContext<'_>) -> Re
         drop(partition);
         wait_decided(east, west)?;
         let at_risk = clients.writer(east.address)?.acknowledged_so_far();
-        consistently(bench.progress, "the old primary waits for a person", || {
-            east.check_none_serves()
-        })?;
+        consistently(
+            context.progress,
+            "the old primary waits for a person",
+            || east.check_none_serves(),
+        )?;
         let exported = rejoin(east, west)?;
         ensure!(exported.contains(DIVERGED), "{DIVERGED} is not exported");
         let lost = allow_loss(&mut clients, at_risk, &exported, &replicated)?;
@@ -133,20 +135,20 @@ fn drill(east: &Site<'_>, west: &Site<'_>) -> Result<String> {
     };
     let before = state()?;
     refused(
-        &east.bench(),
+        &east.context(),
         &["drill", ENSEMBLE, "--from=standby"],
         "no running standby",
     )?;
     let reports = west.reports()?;
     let applied = reports.iter().map(|report| report.zxid_applied);
-    let report = run_drill(&west.bench(), ENSEMBLE, applied)?;
+    let report = run_drill(&west.context(), ENSEMBLE, applied)?;
     ensure!(state()? == before, "the drill has disturbed a server");
     Ok(report)
 }
 
 fn check_absent(sites: &[&Site<'_>], path: &str) -> Result<()> {
     for site in sites {
-        for (pod, address, _) in site.bench().pods()? {
+        for (pod, address, _) in site.context().pods()? {
             let mut client = connect::client(address)?;
             let read = client.get(path, false).map(drop);
             ensure!(
@@ -162,12 +164,12 @@ fn check_absent(sites: &[&Site<'_>], path: &str) -> Result<()> {
 
 /// Runs `check` with the primary `east` and the standby `west`.
 fn with_sites(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     check: impl FnOnce(&Site<'_>, &Site<'_>) -> Result<String> + Send,
 ) -> Result<String> {
-    without_shared_operator(bench, || {
-        let east = Site::prepare(bench, "east", 1..=3, 2)?.with_operator()?;
-        let west = Site::prepare(bench, "west", 9..=11, 3)?.with_operator()?;
+    without_shared_operator(context, || {
+        let east = Site::prepare(context, "east", 1..=3, 2)?.with_operator()?;
+        let west = Site::prepare(context, "west", 9..=11, 3)?.with_operator()?;
         let outcome = create(&east, &west).and_then(|()| check(&east, &west));
         explain(&[&east, &west], outcome)
     })
@@ -175,13 +177,13 @@ fn with_sites(
 
 /// Runs `work` with the standby of two sites that have one server each, and are managed by the shared operator.
 pub(in crate::checks) fn with_small_standby(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
     work: impl FnOnce(&Zke<'_>) -> Result<()>,
 ) -> Result<()> {
-    let east = Site::prepare(bench, "east", 1..=1, 2)?;
-    let west = Site::prepare(bench, "west", 9..=9, 3)?;
+    let east = Site::prepare(context, "east", 1..=1, 2)?;
+    let west = Site::prepare(context, "west", 9..=9, 3)?;
     create(&east, &west)?;
-    work(&west.bench().zke)
+    work(&west.context().zke)
 }
 
 fn create(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
@@ -238,18 +240,18 @@ fn promote(
     clients: &mut Workload,
     addresses: &[SocketAddr],
 ) -> Result<()> {
-    let bench = west.bench();
-    eventually(bench.progress, "the standby to lose its leader", || {
+    let context = west.context();
+    eventually(context.progress, "the standby to lose its leader", || {
         west.check_none_serves()
     })?;
     west.wait_sees(east, "Unreachable")?;
     west.check_none_serves()?;
-    let printed = plugin(&bench, &PROMOTE)?;
+    let printed = plugin(&context, &PROMOTE)?;
     ensure!(
         printed.contains("writes after 0x"),
         "the loss of writes is not explained: {printed}"
     );
-    bench.progress.say(printed);
+    context.progress.say(printed);
     clients.wait_writes(&[west.address])?;
     clients.start_lock(addresses)?;
     west.wait_voters(&ids_of(&[west]))?;
@@ -259,7 +261,7 @@ fn promote(
 /// Waits until each server of the old primary either follows the promoted site or refuses it. Returns whether any refuses.
 fn wait_decided(east: &Site<'_>, west: &Site<'_>) -> Result<bool> {
     eventually(
-        east.bench().progress,
+        east.context().progress,
         "the old primary to be fenced",
         || {
             let mut has_conflict = false;
@@ -283,16 +285,16 @@ fn wait_decided(east: &Site<'_>, west: &Site<'_>) -> Result<bool> {
 /// Exports and gives up the writes that only the old primary has, if there are any. Then waits until it follows without
 /// votes, and reports that it is fenced. Returns the paths in the export.
 fn rejoin(east: &Site<'_>, west: &Site<'_>) -> Result<BTreeSet<String>> {
-    let (bench, mut exported) = (east.bench(), BTreeSet::new());
+    let (context, mut exported) = (east.context(), BTreeSet::new());
     if wait_decided(east, west)? {
-        for line in plugin(&bench, &["export-diff", ENSEMBLE])?.lines() {
+        for line in plugin(&context, &["export-diff", ENSEMBLE])?.lines() {
             let txn: Value = serde_json::from_str(line)?;
             let path = txn.pointer("/txn/path").and_then(Value::as_str);
             exported.extend(path.map(str::to_owned));
         }
-        refused(&bench, &["accept-loss", ENSEMBLE], "nothing was changed")?;
+        refused(&context, &["accept-loss", ENSEMBLE], "nothing was changed")?;
         let printed = plugin(
-            &bench,
+            &context,
             &["accept-loss", ENSEMBLE, "--yes", "--timeout-s=180"],
         )?;
         ensure!(
@@ -301,7 +303,7 @@ fn rejoin(east: &Site<'_>, west: &Site<'_>) -> Result<BTreeSet<String>> {
         );
     }
     east.wait_voters(&ids_of(&[west]))?;
-    eventually(bench.progress, "status.site.fenced", || {
+    eventually(context.progress, "status.site.fenced", || {
         ensure!(
             east.status()?.get("fenced") == Some(&json!(true)),
             "not set"

@@ -35,9 +35,10 @@ const GAP_LIMIT: Duration = Duration::from_secs(15);
 /// The Secret with a site's certificate.
 const CERTIFICATE: &str = "orders-certificate";
 
-pub(in crate::checks) fn over_namespaces(bench: &CheckContext<'_>) -> Result<String> {
-    without_shared_operator(bench, || {
-        let site = |((name, id), node)| Site::prepare(bench, name, id..=id, node)?.with_operator();
+pub(in crate::checks) fn over_namespaces(context: &CheckContext<'_>) -> Result<String> {
+    without_shared_operator(context, || {
+        let site =
+            |((name, id), node)| Site::prepare(context, name, id..=id, node)?.with_operator();
         run(&SITES
             .into_iter()
             .zip(1..)
@@ -46,24 +47,24 @@ pub(in crate::checks) fn over_namespaces(bench: &CheckContext<'_>) -> Result<Str
     })
 }
 
-pub(in crate::checks) fn over_clusters(bench: &CheckContext<'_>) -> Result<String> {
-    on_host(bench, || {
-        let layouts = bench.layout.satellites();
-        let outcome = start_clusters(bench.progress, &layouts).and_then(|clusters| {
-            let benches: Vec<_> = clusters
+pub(in crate::checks) fn over_clusters(context: &CheckContext<'_>) -> Result<String> {
+    on_host(context, || {
+        let layouts = context.layout.satellites();
+        let outcome = start_clusters(context.progress, &layouts).and_then(|clusters| {
+            let contexts: Vec<_> = clusters
                 .iter()
-                .map(|cluster| context_of(cluster, bench))
+                .map(|cluster| context_of(cluster, context))
                 .collect();
-            let site = |((name, id), bench)| Site::prepare(bench, name, id..=id, 1);
+            let site = |((name, id), context)| Site::prepare(context, name, id..=id, 1);
             run(&SITES
                 .into_iter()
-                .zip(&benches)
+                .zip(&contexts)
                 .map(site)
                 .collect::<Result<Vec<_>>>()?)
         });
         let removed = layouts
             .iter()
-            .try_for_each(|layout| cluster::down(bench.progress, layout));
+            .try_for_each(|layout| cluster::down(context.progress, layout));
         outcome.and_then(|summary| removed.map(|()| summary))
     })
 }
@@ -181,7 +182,7 @@ fn wait_healthy(sites: &[&Site<'_>]) -> Result<()> {
 
 fn wait_leads(site: &Site<'_>) -> Result<()> {
     eventually(
-        site.bench().progress,
+        site.context().progress,
         "a leader in the preferred site",
         || {
             let reports = site.reports()?;
@@ -215,7 +216,7 @@ pub(super) fn check_delay(site: &Site<'_>) -> Result<Duration> {
 /// Checks that `kubectl quorate status` in each site shows all sites and their servers.
 fn check_plugin_shows(sites: &[&Site<'_>]) -> Result<()> {
     for site in sites {
-        let printed = plugin(&site.bench(), &["status", ENSEMBLE])?;
+        let printed = plugin(&site.context(), &["status", ENSEMBLE])?;
         for other in sites {
             for part in [vec![format!("site {}", other.name)], other.hosts()].concat() {
                 ensure!(printed.contains(&part), "no {part:?} in\n{printed}");
@@ -227,7 +228,7 @@ fn check_plugin_shows(sites: &[&Site<'_>]) -> Result<()> {
 
 /// Cuts `site` off from the others until they have noticed it, and returns their longest gap between writes.
 fn cut_off(site: &Site<'_>, sites: &[&Site<'_>], clients: &Workload) -> Result<Duration> {
-    let progress = site.bench().progress;
+    let progress = site.context().progress;
     progress.say(format!("cutting off site {}", site.name));
     let began = Instant::now();
     let partition = FirewallRule::partition(&site.node)?;

@@ -42,14 +42,14 @@ struct Sites<'a> {
     tenants: Neighbours,
 }
 
-pub(in crate::checks) fn from_last_release_and_back(bench: &CheckContext<'_>) -> Result<String> {
+pub(in crate::checks) fn from_last_release_and_back(context: &CheckContext<'_>) -> Result<String> {
     let release = quorate_testkit::released::latest()?;
-    with_release(bench, &release, |versions| {
-        on_host(bench, || {
-            let east = Site::prepare(bench, "east", 1..=3, 2)?;
-            let west = Site::prepare(bench, "west", 9..=11, 3)?;
+    with_release(context, &release, |versions| {
+        on_host(context, || {
+            let east = Site::prepare(context, "east", 1..=3, 2)?;
+            let west = Site::prepare(context, "west", 9..=11, 3)?;
             let sites = Sites::create(&east, &west);
-            let outcome = sites.and_then(|sites| sites.run(bench, versions));
+            let outcome = sites.and_then(|sites| sites.run(context, versions));
             explain(&[&east, &west], outcome)
         })
     })
@@ -62,7 +62,7 @@ impl<'a> Sites<'a> {
             let service = format!("{ENSEMBLE}-client.{}.svc", site.namespace);
             let names = vec![site.host("*"), service];
             site.apply(&authority.secret(CERTIFICATE, names, Duration::ZERO, LIFETIME))?;
-            backups::create_volume(&site.bench())?;
+            backups::create_volume(&site.context())?;
             let mut manifest = site.manifest(role, &other.hosts())?;
             let tls = json!({
                 "client": { "mode": "Allow" }, "peer": { "mode": "Require" }, "secretName": CERTIFICATE,
@@ -79,15 +79,15 @@ impl<'a> Sites<'a> {
             standby,
             authority,
             clients,
-            tenants: Neighbours::create(&primary.bench(), primary.address)?,
+            tenants: Neighbours::create(&primary.context(), primary.address)?,
         })
     }
 
-    fn run(self, bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
+    fn run(self, context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         let address = self.primary.address;
         let login = |client: &mut Client| self.tenants.log_in(client);
         let held = with_lock_as(&|| Ok(address), &login, |_| {
-            self.upgrade_and_roll_back(bench, versions)
+            self.upgrade_and_roll_back(context, versions)
         })?;
         let restored = self.restore_backup()?;
         let summary = self.clients.finish(&[self.primary, self.standby], &[])?;
@@ -96,15 +96,15 @@ impl<'a> Sites<'a> {
         ))
     }
 
-    fn upgrade_and_roll_back(&self, bench: &CheckContext<'_>, versions: &Versions) -> Result<()> {
-        let (kubectl, standby) = (bench.zke.kubectl, self.standby);
+    fn upgrade_and_roll_back(&self, context: &CheckContext<'_>, versions: &Versions) -> Result<()> {
+        let (kubectl, standby) = (context.zke.kubectl, self.standby);
         let (old, new) = (versions.old.server.as_str(), versions.new.server.as_str());
         self.check("the release", [old, old])?;
         let revision = install::revision(kubectl)?;
 
         let before = self.instances()?;
         install::upgrade_images(kubectl, &versions.new.operator, old)?;
-        self.wait_reconciled(bench, "1h")?;
+        self.wait_reconciled(context, "1h")?;
         self.check("the new operator", [old, old])?;
         let after = self.instances()?;
         ensure!(
@@ -112,7 +112,7 @@ impl<'a> Sites<'a> {
             "the operator's upgrade has restarted servers: {before} became {after}"
         );
 
-        standby.bench().zke.patch(&json!({ "image": new }))?;
+        standby.context().zke.patch(&json!({ "image": new }))?;
         self.check("the new standby", [old, new])?;
         install::upgrade_images(kubectl, &versions.new.operator, new)?;
         self.check("the upgrade", [new, new])?;
@@ -121,24 +121,24 @@ impl<'a> Sites<'a> {
         install::upgrade_images(kubectl, &versions.new.operator, old)?;
         self.check("the old servers", [old, new])?;
         install::roll_back(kubectl, revision)?;
-        self.wait_reconciled(bench, "2h")?;
+        self.wait_reconciled(context, "2h")?;
         self.check("the old primary", [old, new])?;
-        standby.bench().zke.patch(&json!({ "image": null }))?;
+        standby.context().zke.patch(&json!({ "image": null }))?;
         self.check("the rollback", [old, old])
     }
 
     fn instances(&self) -> Result<Value> {
-        let of = |site: &Site<'_>| site.bench().zke.instances();
+        let of = |site: &Site<'_>| site.context().zke.instances();
         Ok(json!([of(self.primary)?, of(self.standby)?]))
     }
 
     /// Proves that the installed operator has reconciled both sites, by a change that restarts nothing.
-    fn wait_reconciled(&self, bench: &CheckContext<'_>, timeout: &str) -> Result<()> {
-        install::wait_for_old_operators(bench.progress, bench.zke.kubectl)?;
+    fn wait_reconciled(&self, context: &CheckContext<'_>, timeout: &str) -> Result<()> {
+        install::wait_for_old_operators(context.progress, context.zke.kubectl)?;
         for site in [self.primary, self.standby] {
             let change = json!({ "voters": { "replaceUnavailableAfter": timeout } });
-            site.bench().zke.patch(&change)?;
-            eventually(bench.progress, "the status of the new generation", || {
+            site.context().zke.patch(&change)?;
+            eventually(context.progress, "the status of the new generation", || {
                 site.condition("Ready", "True", None)
             })?;
         }
@@ -152,7 +152,7 @@ impl<'a> Sites<'a> {
                 wait_image(site, image)?;
                 site.wait_ready()?;
             }
-            self.tenants.wait_reconciled(&self.primary.bench())?;
+            self.tenants.wait_reconciled(&self.primary.context())?;
             for site in [self.primary, self.standby] {
                 site.wait_condition("Progressing", "False", None, &[])?;
                 site.wait_condition("Degraded", "False", None, &[])?;
@@ -162,7 +162,7 @@ impl<'a> Sites<'a> {
             self.clients.wait_all()
         };
         self.primary
-            .bench()
+            .context()
             .progress
             .say(format!("checking {step}"));
         check().with_context(|| format!("with {step}"))
@@ -171,7 +171,7 @@ impl<'a> Sites<'a> {
     /// Checks that each server has the primary's voters, and serves and confines the tenants over TLS.
     fn check_servers(&self, site: &Site<'_>) -> Result<()> {
         let trusted = client_trusting(&self.authority.pem)?;
-        for (pod, mut address, admin) in site.bench().pods()? {
+        for (pod, mut address, admin) in site.context().pods()? {
             check_serves_with(admin::status(admin)?, &ids_of(&[self.primary]))?;
             address.set_port(SECURE_PORT);
             let host = site.host(&pod);
@@ -190,15 +190,15 @@ impl<'a> Sites<'a> {
 
     /// Restores the primary's backup, which both versions have written, and returns the number of writes found in it.
     fn restore_backup(&self) -> Result<usize> {
-        let (site, bench) = (self.primary, self.primary.bench());
+        let (site, context) = (self.primary, self.primary.context());
         let acknowledged = self.clients.writer(site.address)?.acknowledged_so_far();
         back_up(site)?;
         let restored = Zke {
             name: "restored",
-            ..bench.zke.clone()
+            ..context.zke.clone()
         };
         backups::begin(&restored, 1, &backups::on_volume(FOLDER))?;
-        restored.wait_ready(bench.progress, STAGE_LIMIT)?;
+        restored.wait_ready(context.progress, STAGE_LIMIT)?;
         let pods = restored.pods()?;
         let pod = pods.first().context("no restored server")?;
         let open = || connect::client(connect::pod(pod, crate::CLIENT_PORT)?);
@@ -218,16 +218,16 @@ fn wait_image(site: &Site<'_>, image: &str) -> Result<()> {
         pod.pointer("/spec/containers/0/image") == Some(&json!(image))
             && crate::zke::is_true(pod, "Ready")
     };
-    site.bench().wait_objects("pods", |pods| {
+    site.context().wait_objects("pods", |pods| {
         pods.len() == site.ids.len() + 1 && pods.iter().all(has_image)
     })
 }
 
 /// Waits until the site's backup has all writes so far.
 fn back_up(site: &Site<'_>) -> Result<()> {
-    let bench = site.bench();
-    eventually(bench.progress, "a backup", || {
-        plugin(&bench, &["backup", ENSEMBLE])
+    let context = site.context();
+    eventually(context.progress, "a backup", || {
+        plugin(&context, &["backup", ENSEMBLE])
     })?;
     site.wait_condition("BackupHealthy", "True", None, &[])
 }

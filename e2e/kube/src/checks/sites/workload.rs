@@ -99,7 +99,7 @@ impl Workload {
         acknowledged.retain(|path, _| !self.at_risk.contains_key(path));
         let mut pods = Vec::new();
         for site in sites {
-            pods.extend(site.bench().pods()?);
+            pods.extend(site.context().pods()?);
         }
         for address in pods.iter().map(|(_, client, _)| client).chain(others) {
             let check = || {

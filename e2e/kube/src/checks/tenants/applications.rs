@@ -16,9 +16,9 @@ use crate::checks::validation::set;
 use crate::checks::{CheckContext, manifest, published};
 
 pub(in crate::checks) fn solr_and_kafka_share_an_ensemble(
-    bench: &CheckContext<'_>,
+    context: &CheckContext<'_>,
 ) -> Result<String> {
-    bench.in_namespace("shared", |owner| {
+    context.in_namespace("shared", |owner| {
         let mut wanted = manifest();
         set(&mut wanted, "/spec/tls", json!({"peer": {"mode": "Require"}}))?;
         set(&mut wanted, "/spec/tenants", json!({"protectRoot": true, "protectSessions": true}))?;

@@ -10,9 +10,11 @@ use crate::checks::lock_holder::with_lock_as;
 use crate::checks::released::{Versions, with_release};
 use crate::checks::{CheckContext, manifest};
 
-pub(in crate::checks) fn released_tenants_keep_working(bench: &CheckContext<'_>) -> Result<String> {
-    with_release(bench, &released::latest()?, |versions| {
-        bench.in_namespace("upgraded", |owner| upgrade(owner, versions))
+pub(in crate::checks) fn released_tenants_keep_working(
+    context: &CheckContext<'_>,
+) -> Result<String> {
+    with_release(context, &released::latest()?, |versions| {
+        context.in_namespace("upgraded", |owner| upgrade(owner, versions))
     })
 }
 
