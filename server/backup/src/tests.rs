@@ -27,19 +27,19 @@ fn z(epoch: u32, counter: u32) -> Zxid {
     Zxid::new(Epoch(epoch), counter)
 }
 
-/// A number from the environment, for the long runs.
+/// Reads a number from an environment variable, with which long test runs raise a default.
 fn scale(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |text| text.parse().unwrap())
 }
 
-/// A new key, as a line of a key file.
+/// Generates an encryption key, formatted as a line of a key file.
 fn new_key() -> String {
     #[expect(deprecated, reason = "the keys that age-keygen writes")]
     let key = age::x25519::Identity::generate();
     key.to_string().expose_secret().to_owned()
 }
 
-/// The keys of a file with these lines; `None` without any.
+/// Parses the lines of a key file. Returns `None` if there are no lines.
 fn keys(lines: &[impl AsRef<str>]) -> Option<Arc<Keys>> {
     let text: Vec<&str> = lines.iter().map(AsRef::as_ref).collect();
     (!text.is_empty()).then(|| Arc::new(Keys::parse(Path::new("key"), &text.join("\n")).unwrap()))
@@ -49,12 +49,12 @@ fn origin(store: &Store) -> StateSource {
     StateSource::Backup(Reader::new(store.clone(), None))
 }
 
-/// The last transaction of the state that a target gives.
+/// Restores `target` in memory, and returns the last zxid of the restored state.
 async fn restored(store: &Store, target: RestoreTarget) -> Result<Zxid, BackupError> {
     Ok(read_state(origin(store), target).await?.last_applied())
 }
 
-/// The messages of `quorate backup verify`.
+/// Returns the problems that `quorate backup verify` would report.
 async fn faults(reader: &Reader) -> Vec<String> {
     let mut faults = Vec::new();
     let note =
@@ -64,7 +64,7 @@ async fn faults(reader: &Reader) -> Vec<String> {
     faults
 }
 
-/// The state that a server would start with.
+/// Loads the database from a data directory, as a starting server does.
 fn load(dir: &Path) -> Database {
     let mut replay = Replay::default();
     survey(dir, dir, &mut replay).unwrap();

@@ -11,7 +11,7 @@ const SUBDIR: &str = "version-2";
 pub(crate) struct DataDir(TempDir);
 
 impl DataDir {
-    /// One with these files in `version-2`.
+    /// Creates a data directory with these files in `version-2`.
     pub(crate) fn with(files: &[(&str, &[u8])]) -> Self {
         let memory = Path::new("/dev/shm");
         let made = if memory.is_dir() {
@@ -27,17 +27,17 @@ impl DataDir {
         dir
     }
 
-    /// `dataDir`.
+    /// Returns the path to use as `dataDir`.
     pub(crate) fn path(&self) -> &Path {
         self.0.path()
     }
 
-    /// One of its files.
+    /// Returns the path of the file `name` in `version-2`.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.0.path().join(SUBDIR).join(name)
     }
 
-    /// The contents of all files whose names begin so.
+    /// Returns the contents of all files whose names start with `prefix`.
     pub(crate) fn files(&self, prefix: &str) -> Vec<Vec<u8>> {
         let entries = std::fs::read_dir(self.0.path().join(SUBDIR)).expect("the folder");
         entries

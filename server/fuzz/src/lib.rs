@@ -51,7 +51,7 @@ pub const TARGETS: &[Target] = &[
     targets::kerberos::ANSWERS,
 ];
 
-/// The target of this name.
+/// Looks up a fuzz target by its name.
 #[must_use]
 pub fn target(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)

@@ -23,7 +23,7 @@ pub struct Mutator {
 }
 
 impl Mutator {
-    /// Starts from `seeds`; the same number gives the same inputs.
+    /// Creates a mutator for the corpus `seeds`. `number` seeds its random number generator.
     #[must_use]
     pub fn new(number: u64, seeds: Vec<Vec<u8>>) -> Self {
         Self {
@@ -37,7 +37,7 @@ impl Mutator {
         if end == 0 { 0 } else { draw % end }
     }
 
-    /// The next input.
+    /// Returns the next mutated input.
     pub fn input(&mut self) -> Vec<u8> {
         let at = self.below(self.seeds.len());
         let mut input = self.seeds.get(at).cloned().unwrap_or_default();

@@ -16,7 +16,7 @@ use bytes::Bytes;
 /// Maximum length of a string or buffer that a decoder accepts, in bytes.
 const FIELD_LEN_MAX: usize = 1 << 20;
 
-/// Splits an input at lengths that are in it: one byte each, 255 for a longer piece of two bytes.
+/// Splits a fuzz input into length-prefixed pieces. A length is one byte, or the byte 255 followed by a 16-bit length.
 fn pieces(data: &[u8]) -> Vec<Bytes> {
     let mut rest = data;
     let mut out = Vec::new();

@@ -90,9 +90,9 @@ pub struct Counts {
     pub mistakes: u64,
     /// Number of disks that were emptied or damaged.
     pub damaged_disks: u64,
-    /// Number of times that the simulated person ran `quorate accept-loss`.
+    /// Number of times that the simulated administrator ran `quorate accept-loss`.
     pub losses_accepted: u64,
-    /// Number of times that appends waited for a checkpoint.
+    /// Number of times that log appends waited for a checkpoint (a snapshot that frees disk space).
     pub checkpoints: u64,
     /// Number of writes that were refused for lack of capacity.
     pub refusals: u64,
@@ -104,7 +104,7 @@ pub struct Counts {
     pub slow_frames: u64,
     /// Number of times that a server stopped reading a client.
     pub flow_waits: u64,
-    /// Number of connections that were closed as the largest holders of a full budget.
+    /// Number of connections that were closed because they used the most memory of a full budget.
     pub evictions: u64,
     /// The use of ClickHouse Keeper's dialect.
     pub keeper: KeeperCounts,
@@ -195,11 +195,12 @@ pub(crate) struct Checks {
     pub keeper: KeeperSupport,
     pub damage: DamageReports,
     pub ledger: Ledger,
-    /// Whether the run has faults that can fork the history. The ledger then replaces the checks of a single history.
+    /// Whether the run has faults that can fork the history. The content-based checks of `invariants/ledger.rs` then
+    /// replace the checks that assume a single history.
     pub may_fork: bool,
-    /// Whether an administrator changes any disk at any time, so that no oracle knows what a server should find.
+    /// Whether an administrator may change any disk at any time, so that no checker can predict what a server recovers.
     pub replaces_disks: bool,
-    /// Whether a server has recovered a history without its timeline.
+    /// Whether a server has recovered a history without its timeline, the record of lineage and leaders that identifies it.
     pub has_lost_timeline: bool,
     /// Servers that still have the data of an ensemble that a restore has replaced.
     pub left_over: BTreeSet<u8>,

@@ -51,7 +51,7 @@ const CONNECT_TIMEOUT_TICKS: u64 = 4;
 /// Maximum number of requests that a client has in flight.
 const PIPELINE_MAX: usize = 4;
 
-/// The same limit for kazoo, whose timers depend on further requests to a silent server.
+/// Maximum number of requests in flight for kazoo, whose timers depend on further requests to a silent server.
 const KAZOO_PIPELINE_MAX: usize = 16;
 
 #[derive(Debug)]
@@ -95,17 +95,17 @@ struct Connection {
     timers: Timers,
     /// Set if the server accepted this connection in read-only mode.
     read_only: Option<ReadOnlyState>,
-    /// Set if the client behaves like ClickHouse.
+    /// The discovery of Keeper's features. Set only if the client behaves like ClickHouse.
     discovery: Option<Discovery>,
 }
 
 impl Connection {
-    /// Returns the discovery if it is not complete. No request of the workload may be sent until then.
+    /// Returns the feature discovery if it is not complete. No request of the workload may be sent until then.
     fn open_discovery(&mut self) -> Option<&mut Discovery> {
         self.discovery.as_mut().filter(|d| d.request().is_some())
     }
 
-    /// Returns the next read of the discovery, unless a request is in flight.
+    /// Returns the next read of the feature discovery, unless a request is in flight.
     fn discovery_request(&self) -> Option<Request> {
         let request = self.discovery.as_ref()?.request();
         request.filter(|_| self.pending.is_empty())
@@ -150,7 +150,7 @@ pub(crate) struct Client {
     pub workload: Workload,
     /// Sequence number of the next valid `ClientWake` event. Events with another number are ignored.
     pub wake: u64,
-    /// The time of that event.
+    /// The time of the next valid `ClientWake` event.
     wake_at: Us,
     /// The time at which the client next connects or sends a request.
     act_at: Us,
@@ -259,7 +259,7 @@ impl Client {
         }
         if let Some(connection) = self.connection.as_mut().filter(|c| c.deadlines().0 <= now) {
             match self.session.as_ref().is_some_and(|session| session.closing) {
-                // Nothing follows a closeSession, but the timers keep running.
+                // No request may follow a `closeSession`, but the timers keep running.
                 true => connection.timers.on_send(true, now),
                 false => send(cx, connection, PING_XID, Request::Ping),
             }

@@ -69,7 +69,7 @@ pub(crate) struct Context {
     pub keeper_switches: KeeperSwitches,
     pub params: Parameters,
     pub net: Net,
-    /// The client connections that bypass `net`.
+    /// The client connections with limited bandwidth and buffers, which bypass `net`.
     pub slow_links: BTreeMap<StreamId, SlowLink>,
     pub checks: Checks,
     pub trace: Trace,
@@ -136,8 +136,8 @@ impl Context {
             .is_some_and(|sid| *sid <= self.params.all_servers())
     }
 
-    /// Whether a disaster may have spliced two histories. Without a timeline, only the digests tell two histories with
-    /// the same zxids apart.
+    /// Whether a disaster may have spliced two histories. On a server without a timeline, only the digests tell two
+    /// histories with the same zxids apart.
     pub(crate) fn may_mix_histories(&self) -> bool {
         (self.has_apache_member() || self.checks.has_lost_timeline)
             && self.checks.ledger.is_excepted()

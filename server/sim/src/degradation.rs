@@ -145,7 +145,7 @@ impl World {
         Ok(plans)
     }
 
-    /// Draws one, several or all servers.
+    /// Picks the servers that a degradation affects: one, several or all.
     fn draw_sick(&mut self, condition: &str) -> Vec<u8> {
         let (mut sids, dice) = (self.sids(), &mut self.operation_dice);
         let (first, percent) = (dice.pick(&sids), dice.pick(&[0, 50, 100, 100]).unwrap_or(0));

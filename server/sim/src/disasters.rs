@@ -21,14 +21,14 @@ use crate::world::World;
 /// Maximum downtime of a server in a disaster. It exceeds the time after which empty servers found an ensemble.
 const DOWN_MAX_US: Us = 6_000_000;
 
-/// Time within which all servers must agree after the faults, including the person's commands.
+/// Time within which all servers must agree after the faults, including the administrator's commands.
 const SETTLE_MAX_US: Us = 30_000_000;
 
 impl World {
     /// Damages the disks of a random set of servers, and restarts some of the others.
     pub(crate) fn disaster(&mut self) -> CheckResult {
         let dice = &mut self.cx.disk_dice;
-        // Let most disasters end before the next one, because the exceptions of one would cover the other.
+        // Let most disasters end before the next one, because the data loss that one permits would hide a bug in the other.
         if !self.cx.checks.ledger.is_settled() && dice.percent(75) {
             return Ok(());
         }
@@ -99,7 +99,7 @@ impl World {
             .check_files(&self.durable_writes(&self.sids(), |_| true))
     }
 
-    /// Records that a person has deleted disks, and with them any write that no other disk has.
+    /// Records that an administrator has deleted disks, and with them any write that no other disk has.
     pub(crate) fn forgive_destroyed_copies(&mut self) {
         let sids: Vec<u8> = self.servers.keys().copied().collect();
         let copies = self.durable_writes(&sids, |_| true);
@@ -140,7 +140,7 @@ impl World {
         }
     }
 
-    /// Ends the exceptions of the past faults if all servers serve the same state. Returns whether they do.
+    /// If all servers serve the same state, stops tolerating data loss from past faults. Returns whether they do.
     pub(crate) fn settle(&mut self) -> Result<bool, Violation> {
         let peers = self
             .servers

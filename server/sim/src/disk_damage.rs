@@ -23,9 +23,9 @@ const FIRST_CHECKSUM: Range<usize> = 16..24;
 pub(crate) enum Detection {
     /// The server must notice any loss.
     Complete,
-    /// The mark may have lost its newest record, as in a power loss.
+    /// `quorate.mark`, which records the durable zxid, may have lost its newest update, as in a power loss.
     UpToSyncedMark,
-    /// The history and its records have both gone back, as in an old copy of the whole directory.
+    /// The history and the files that record its end were rolled back together, as in an old copy of the whole directory.
     Impossible,
 }
 
@@ -95,7 +95,7 @@ fn detection(before: &Files, after: &Files, old: &Files) -> Detection {
     });
     match after.get(mark) {
         _ if !is_history_changed => Detection::Complete,
-        // Without both records, the directory looks like one that Apache has written.
+        // Without both `quorate.mark` and the timeline file, the directory looks like one that Apache has written.
         None if !after.contains_key(Path::new(TIMELINE)) => Detection::Impossible,
         None => Detection::Complete,
         bytes if bytes == before.get(mark) => Detection::Complete,

@@ -50,7 +50,7 @@ impl World {
         let mut damage = Damage::draw(&mut cx.disk_dice, &server.fs, &server.old_copy);
         let is_detectable =
             damage.detection == Detection::Complete && !cx.checks.damage.mark_lags(sid);
-        // Apache has neither a mark nor a timeline, so it can detect only the loss of the whole disk.
+        // Apache has neither `quorate.mark` nor a timeline file, so it can detect only the loss of the whole disk.
         let is_apache = cx.params.like_apache.contains(&sid);
         if empties || is_apache || !is_detectable && !cx.checks.may_fork {
             damage = Damage::empty_disk();
@@ -79,11 +79,11 @@ impl World {
             .iter()
             .filter(|other| **other != sid && durability.is_intact(**other));
         let is_tolerated = match cx.checks.may_fork {
-            // An only voter refuses to start with damaged files.
+            // A sole voter refuses to start with damaged files.
             true => voters != [sid],
             false => others.count() * 2 > voters.len(),
         };
-        // One draw has all damage between two recoveries, so that `Detection` accounts for the combination.
+        // Damage a disk only once between two recoveries, because `Detection` describes a single draw of damage.
         let is_pending = cx.checks.damage.has_unread_damage(sid);
         let is_due = cx.faults_enabled && cx.q.now() >= self.no_faults_until;
         is_due && is_tolerated && !is_pending && cx.checks.counts.elections > 0

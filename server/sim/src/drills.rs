@@ -66,7 +66,8 @@ impl World {
             return Ok(());
         }
         match step {
-            // Two losses in a row can double the heartbeat timeout for a while. The limits assume the normal one.
+            // Two leader losses in a row can double the heartbeat timeout for a while. Wait, because the time limits
+            // assume the normal timeout.
             DrillStep::Next if self.silent_losses >= 2 => {
                 self.silent_losses = 0;
                 self.next_step(4_000 * self.cx.params.heartbeat_timeout_ms, DrillStep::Next);
@@ -201,7 +202,7 @@ impl World {
         {
             return self.stop(left);
         }
-        // While names are stale, the leader may have to keep its role. The outage then begins when it gives that up.
+        // While DNS caches are stale, the leader may have to keep its role. The outage then begins only when it steps down.
         let now = self.cx.q.now();
         if !self.has_stale_names() {
             self.cx.checks.failover.on_server_lost(sid, now);

@@ -29,7 +29,7 @@ pub(crate) enum Event {
     ElectionArrive { from: u8, to: u8, message: Bytes },
     /// A learner tries to connect to its leader.
     Dial(Dial),
-    /// A probe of server `sid` has been answered by server `other`.
+    /// Server `other` has answered a reachability probe from server `sid`.
     Reached {
         sid: u8,
         incarnation: u64,
@@ -60,7 +60,7 @@ pub(crate) enum Event {
     Tick { sid: u8, incarnation: u64 },
     /// A server's disk completes the next step of its batch of operations.
     DiskStep { sid: u8, incarnation: u64 },
-    /// A server makes its mark durable.
+    /// A server syncs `quorate.mark`, the file that records its durable and committed zxids.
     SyncMark { sid: u8, incarnation: u64 },
     /// A large read that a server runs outside of the core completes.
     LargeReadDone { sid: u8, incarnation: u64 },
@@ -84,9 +84,9 @@ pub(crate) enum Event {
     DiskFault,
     /// The disk of the newly elected server `sid` is damaged. It restarts while its followers still try to connect.
     DiskFaultOf { sid: u8 },
-    /// The simulated person looks at the servers.
+    /// The simulated administrator inspects the servers' status.
     Attend,
-    /// A foreign file or a memory limit changes.
+    /// Another program changes its use of a server's volume, or a server's memory limit changes.
     Squeeze,
     /// All machines lose power.
     Blackout,

@@ -31,7 +31,7 @@ impl World {
         }
     }
 
-    /// Changes a foreign file or the memory limit of one server, and schedules the next change.
+    /// Resizes another program's file on one server's volume or changes its memory limit, and schedules the next change.
     pub(crate) fn squeeze(&mut self) -> CheckResult {
         if !self.cx.faults_enabled {
             self.cx.q.after(500_000, Event::Squeeze);
@@ -58,8 +58,8 @@ impl World {
         Ok(())
     }
 
-    /// Does the part that only a person can: removes foreign files and those that were set aside, and enlarges the
-    /// volumes of a server whose log was full or is never purged.
+    /// Does what only an administrator can: removes other programs' files and set-aside files, and enlarges the volumes
+    /// of a server whose log was full or is never purged.
     fn relieve_volumes(&self) {
         let storage = &self.cx.params.storage;
         for server in self.servers.values() {

@@ -27,7 +27,7 @@ pub struct KeeperCounts {
     pub in_multis: [u64; OPERATIONS.len()],
     /// Number of multiReads that were answered.
     pub multi_reads: u64,
-    /// Number of watches that their parts requested.
+    /// Number of watches that the parts of multiReads requested.
     pub multi_read_watches: u64,
     /// Number of multiReads that were refused because of their size.
     pub multi_reads_refused: u64,

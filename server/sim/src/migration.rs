@@ -52,7 +52,7 @@ impl World {
     /// Starts a vote move by stopping the voter with a random id.
     fn start_vote_move(&mut self) {
         let ids: Vec<u8> = (1..=self.cx.params.servers).collect();
-        // A voter that has never had data is no witness, so the others cannot spare a vote.
+        // Move a vote only if all voters have intact data. Otherwise the remaining ones might be unable to elect a leader.
         if !ids
             .iter()
             .all(|id| self.cx.checks.durability.is_intact(*id))

@@ -482,7 +482,7 @@ impl Process {
                     "server {sid} finds digest {found:#x} at {zxid}, its leader {expected:#x}"
                 ),
             }),
-            // A site that is restored beside a live one has only a copy of the backup.
+            // A site that was restored beside a live one has only the backup's data, which it may discard.
             PeerEvent::ForeignHistory if cx.params.operation == Operation::Sites => Ok(()),
             PeerEvent::ForeignHistory if cx.checks.may_fork => cx
                 .checks
@@ -500,7 +500,7 @@ impl Process {
             {
                 Ok(())
             }
-            // Either side may have the history that a fault has left over.
+            // Either side of the split may be the one whose history an injected fault has affected.
             PeerEvent::Blocked(Blocker::SplitHistory { others, .. })
                 if (others.iter().filter_map(|other| u8::try_from(other.0).ok()))
                     .any(|other| cx.checks.may_need_person(other)) =>

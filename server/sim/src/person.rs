@@ -1,6 +1,6 @@
-//! Simulates a person who watches the servers' status, and runs `quorate accept-loss` where the faults justify it.
+//! Simulates an administrator who watches the servers' status, and runs `quorate accept-loss` where the faults justify it.
 //!
-//! Any other blocker gets no help, so a liveness or convergence check fails if it persists.
+//! A server that is blocked for any other reason gets no help, so a liveness or convergence check fails if it stays blocked.
 
 use zk_core::status::Blocker;
 use zk_core::{HistoryState, Input};
@@ -14,7 +14,7 @@ use crate::world::World;
 const POLL_US: Us = 100_000;
 
 impl World {
-    /// Bootstraps the voters if all of them are empty and may not found an ensemble by themselves.
+    /// Bootstraps the voters if all of them are empty and may not start a new ensemble by themselves.
     fn bootstrap_if_all_is_lost(&mut self) -> CheckResult {
         let (voters, cx) = (self.cx.voters(), &mut self.cx);
         let is_empty = |sid: &u8| {
@@ -44,7 +44,7 @@ impl World {
         })
     }
 
-    /// Looks at all servers once, and schedules the next look.
+    /// Inspects the status of all servers, accepts justified losses, and schedules the next inspection.
     pub(crate) fn attend(&mut self) -> CheckResult {
         self.cx.q.after(POLL_US, Event::Attend);
         if !self.cx.checks.ledger.is_settled() {
@@ -63,7 +63,7 @@ impl World {
             let status = process.peer.status();
             let percent = match &status.blocker {
                 Some(Blocker::Conflict { .. }) => 20,
-                // The person keeps the history of the lowest id.
+                // Of several conflicting histories, the administrator keeps that of the server with the lowest id.
                 Some(Blocker::SplitHistory { others, .. })
                     if cx.checks.may_fork && others.iter().any(|other| *other < status.sid) =>
                 {

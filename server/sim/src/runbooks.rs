@@ -46,7 +46,7 @@ struct Administrator<'a> {
 
 impl World {
     pub(crate) fn run_runbooks(&mut self) -> CheckResult {
-        // The procedures fork histories, so the ledger's own oracle does not apply.
+        // The procedures fork histories, so the ledger's check that every leader has all acknowledged writes does not apply.
         self.cx.checks.ledger.except(Exception::AcceptedLoss);
         self.cx.checks.replaces_disks = true;
         let members = (1..=self.cx.params.servers).collect();

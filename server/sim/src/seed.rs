@@ -31,7 +31,7 @@ pub enum Operation {
     Degradation,
     /// Serve clients over slow links with finite buffers, beside stalled ones, instead of injecting random faults.
     SlowClients,
-    /// Fill small disks and memories with data, rewrites and foreign files.
+    /// Fill small disks and memories with data, rewrites and the files of other programs.
     Exhaustion,
     /// Lose, cut off, promote, restore, remove and recreate the sites of an ensemble, instead of injecting random faults.
     Sites,
@@ -324,7 +324,8 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for disasters: static membership, often with an observer, and only the ledger's writers.
+    /// Adjusts the parameters for disasters: static membership, often with an observer, and only
+    /// clients that create numbered znodes.
     fn for_disasters(self, dice: &mut Dice) -> Self {
         Self {
             operation: Operation::Disasters,
@@ -342,7 +343,8 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for finite disks: the ledger's writers, no damage, and only leaders that refuse growth.
+    /// Adjusts the parameters for finite disks: clients that create numbered znodes, no disk damage, and only leaders
+    /// that refuse writes beyond their capacity.
     fn for_exhaustion(self, dice: &mut Dice) -> Self {
         Self {
             operation: Operation::Exhaustion,

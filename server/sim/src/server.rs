@@ -115,7 +115,7 @@ impl Server {
         self.choose_keeper_setting(cx);
         let config = settings::peer_config(cx, self.sid, self.incarnation, &self.fs);
         let mut policy = cx.params.storage.policy;
-        // An Apache member cannot tell a leader that it has lost its promises. It is safe only with
+        // An Apache member cannot tell a leader that it has lost its `acceptedEpoch`. It is safe only with
         // `db.autocreate=false` in an existing ensemble, so only the runs that may lose writes use its default.
         policy.db_autocreate &= !config.like_apache
             || policy.vote_after_data_loss
@@ -419,7 +419,8 @@ impl Server {
             let Some(process) = &mut self.process else {
                 return Ok(());
             };
-            // Ignore an event that an earlier one has replaced, or each would schedule a successor for ever.
+            // Ignore a timer event that was superseded by an earlier one. Otherwise each stale event
+            // would keep scheduling a successor.
             if process.tick_at.take_if(|at| *at <= cx.q.now()).is_none() {
                 return Ok(());
             }

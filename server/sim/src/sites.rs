@@ -24,22 +24,22 @@ const SITES: [&[u8]; 3] = [&[1, 2, 3], &[4, 5, 6], &[7]];
 
 const POLL_US: Us = 10_000;
 
-/// Time after which an undisturbed ensemble has drawn all consequences of an event.
+/// Time after which an undisturbed ensemble has finished reacting to an event.
 const SETTLE_US: Us = 10 * SITE_ROUND_MS * 1_000;
 
 /// Time within which all servers must agree after the last event, including the administrator's commands.
 const CONVERGE_MAX_US: Us = 40_000_000;
 
-/// A run with sites: the world, and the state that its shells and operators would have.
+/// A run with sites: the world, and the state that the real servers and operators would keep outside the core.
 struct Sites<'a> {
     world: &'a mut World,
-    /// Each server's copy of the registry. It follows the leader's, and is lost with the disk.
+    /// Each server's copy of the site registry. It follows the leader's, and is lost with the disk.
     registries: BTreeMap<u8, RegistryView>,
     /// The secret of each site.
     secrets: [u8; 3],
     /// The site that is cut off from the others.
     isolated: Option<usize>,
-    /// The last id that was given to a registry or a removal.
+    /// The last id that was assigned to a site registry or to the removal of a site.
     serial: i32,
     exchange: exchange::Exchange,
     oracles: oracles::Oracles,

@@ -19,7 +19,7 @@ use crate::world::World;
 /// The interval at which links transmit and applications run.
 const STEP_US: Us = 4_000;
 
-/// The time for connecting and taking locks, before the behaviors begin.
+/// The time for connecting and taking locks, before the applications start their workloads.
 const LEAD_US: Us = 500_000;
 
 const DURATION_US: Us = 20_000_000;
@@ -136,7 +136,8 @@ impl World {
             && count(&[Behavior::Cache, Behavior::Batch]) < 2;
         let plan = |behavior: &Behavior| {
             let is_slow = matches!(behavior, Behavior::Cache | Behavior::Export);
-            // Without a server to reset it, the kernel delivers its buffer after an outage, beyond the margin.
+            // No outage while the server is frozen: it cannot reset the connection, so its kernel would deliver buffered
+            // replies later than the session lease allows.
             let has_outage = dice.percent(60) && failure != Some(Failure::Freeze);
             let outage_at = now + calm_us + dice.between(0, 5_000_000);
             let outage_us = if failure.is_some() {
@@ -159,9 +160,10 @@ impl World {
                 Behavior::Cache | Behavior::Export | Behavior::Batch => Guarantee::KeepsSession,
                 Behavior::StalledReader | Behavior::StalledUpload => Guarantee::None,
             };
-            // A light client needs no memory that a stalled one can take.
+            // Stalled clients cannot delay a light client, whose requests need none of the memory that they hold.
             let stalled_bytes = stalled_bytes * u64::from(*behavior != Behavior::Light);
-            // A batch that exceeds both budgets looks like a paused client, and lasts until its session timeout.
+            // A batch that exceeds both the request and the reply budget looks like a paused client,
+            // and blocks until its session times out.
             let overflows = *behavior == Behavior::Batch && budget < AMPLE_BYTES;
             let overflow_us =
                 u64::from(overflows) * u64::from(behavior.timeout_ms().unsigned_abs()) * 1_000;
@@ -170,7 +172,7 @@ impl World {
                 server,
                 timeout_ms: behavior.timeout_ms(),
                 bandwidth: if is_slow { slow } else { FAST },
-                // A busy kazoo client depends on the reset, which a frozen server cannot send.
+                // A busy kazoo client learns of a lost lock only from a connection reset, which a frozen server cannot send.
                 holds_lock: match behavior {
                     Behavior::Batch => failure != Some(Failure::Freeze),
                     Behavior::Light | Behavior::Heavy | Behavior::Cache | Behavior::Export => true,
@@ -190,7 +192,7 @@ impl World {
     fn run_applications(&mut self, us: Us, failure: Option<Failure>) -> CheckResult {
         let end = self.cx.q.now() + us;
         while self.cx.q.now() < end {
-            // The event only stops the clock at the next step.
+            // This event does nothing. It only keeps virtual time from jumping past the next step.
             self.cx.q.after(STEP_US, Event::LinkStep);
             self.run_for(STEP_US)?;
             for application in &mut self.applications {

@@ -23,7 +23,7 @@ pub(crate) fn wire_bytes(frame: &Bytes) -> u64 {
 /// One direction of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Pipe {
-    /// The frames of which a byte is written, and a byte is unread.
+    /// The frames that the sender has begun to write and that the receiver has not read completely.
     frames: VecDeque<Bytes>,
     /// The bytes of the last frame that are not written yet.
     unwritten: u64,
@@ -95,9 +95,9 @@ impl Pipe {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ServerEnd {
     Open,
-    /// The kernel still delivers what it holds.
+    /// The server has closed the socket, but its kernel still delivers the buffered bytes.
     Closed,
-    /// The reset is lost in an outage, and repeated when the client next sends.
+    /// The server has reset the connection. A reset that is lost in an outage is repeated when the client next sends.
     Reset {
         is_delivered: bool,
     },

@@ -59,7 +59,7 @@ pub(crate) struct World {
     pub cx: Context,
     pub(crate) servers: BTreeMap<u8, Server>,
     pub(crate) clients: BTreeMap<u8, Client>,
-    /// The clients of a disaster run.
+    /// The clients that create numbered znodes in a disaster run.
     pub(crate) writers: BTreeMap<u8, Writer>,
     /// The clients on slow links.
     pub(crate) applications: Vec<Application>,
@@ -73,7 +73,7 @@ pub(crate) struct World {
     pub(crate) no_faults_until: Us,
     /// True while an administrator mistake needs a healthy ensemble. No fault or scenario starts in that time.
     pub(crate) faults_suspended: bool,
-    /// The number of leader losses that drills may have made the heartbeats detect since the last rest.
+    /// The number of leader losses in recent drills that only the heartbeats could detect. Reset when the drills pause.
     pub(crate) silent_losses: u8,
     /// The remaining branch points of a search run, in reverse order.
     pub(crate) branches: Vec<Branch>,

@@ -1,4 +1,4 @@
-//! The client of a disaster run, which creates the ledger's numbered znodes.
+//! The client of a disaster run, which creates the numbered znodes that `invariants/ledger.rs` tracks.
 //!
 //! Each connection has a new session and no last seen zxid, so the client writes to any history that a server offers.
 //! With finite disks, it also creates, rewrites and deletes large znodes.
@@ -22,7 +22,7 @@ const READ_TIMEOUT_US: Us = 500_000;
 /// Length of the simulator's own header before each frame to a client.
 const HEADER_LEN: usize = 9;
 
-/// The xid of the requests for large znodes, which the ledger does not track.
+/// The xid of the requests for large znodes, which are not checked for loss.
 const BULK_XID: Xid = Xid(i32::MAX);
 
 /// Draws the requests that write or delete a large znode. After the faults, there are only deletes.
@@ -45,11 +45,11 @@ fn bulk_requests(cx: &mut Context) -> Vec<Request> {
     requests
 }
 
-/// What a writer does with the servers that it finds.
+/// The requests that a `Writer` sends to the servers that it can reach.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Activity {
     Absent,
-    /// It opens sessions, as a health check or `ls /` does.
+    /// Only opens sessions, as a health check or `ls /` does.
     Connects,
     #[default]
     Writes,
@@ -97,7 +97,7 @@ impl Writer {
         }
     }
 
-    /// Sends a request that the ledger does not track, if this client has a session on one of `servers`.
+    /// Sends a request that is not checked for loss, if this client has a session on one of `servers`.
     pub(crate) fn send_untracked(&self, cx: &mut Context, servers: &[u8], request: &Request) {
         if let Some(stream) = self
             .stream

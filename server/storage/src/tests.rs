@@ -54,7 +54,7 @@ fn txn(zxid: Zxid, size: usize) -> Bytes {
     .encode()
 }
 
-/// A snapshot body whose only payload is the list of zxids that led to it.
+/// Builds a snapshot body whose only payload is the list of zxids in `history`.
 pub(crate) fn body(history: &[Zxid]) -> Bytes {
     let mut data = Vec::new();
     for zxid in history {
@@ -108,7 +108,7 @@ fn config() -> StorageConfig {
     }
 }
 
-/// Opens and recovers: the storage, what it reported, the history.
+/// Opens the storage and runs recovery. Returns the storage, the recovery report and the recovered zxids.
 fn start<F: Fs>(
     fs: &F,
     config: StorageConfig,
@@ -119,7 +119,8 @@ fn start<F: Fs>(
     Ok((storage, recovered, history.0))
 }
 
-/// Like [`start`], but the mark on disk stays empty. For tests that imitate a torn write by editing a synced log.
+/// Like [`start`], but the durable zxid in `quorate.mark` stays unset. For tests that imitate a torn
+/// write by editing a synced log.
 fn start_unmarked(
     fs: &MemFs,
     config: StorageConfig,
@@ -135,7 +136,7 @@ fn start_unmarked(
 }
 
 impl MemFs {
-    /// The sorted names of the files in `dir`, without the mark and the timeline.
+    /// Returns the sorted names of the files in `dir`, without `quorate.mark` and the timeline file.
     fn data_files(&self, dir: &str) -> Vec<String> {
         let mut names = self.names(dir);
         names.retain(|name| name != crate::mark::FILE && name != crate::timeline::FILE);
@@ -168,7 +169,7 @@ impl<F: Fs> Storage<F> {
     }
 }
 
-/// Appends these and flushes once.
+/// Appends a transaction for each zxid, and flushes once.
 fn log<F: Fs>(storage: &mut Storage<F>, zxids: &[Zxid]) {
     for zxid in zxids {
         storage.append(*zxid, &txn(*zxid, 20)).unwrap();

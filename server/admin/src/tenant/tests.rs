@@ -1,4 +1,4 @@
-//! Tests the planner of tenants on an in-memory tree.
+//! Tests the planning of tenant operations against an in-memory tree.
 
 use zk_wire::Id;
 use zk_wire::data::perms;
@@ -46,7 +46,7 @@ fn request(tree: &MemoryTree, tenant: &str, root: &str, action: TenantAction) ->
     }
 }
 
-/// Repeats a request until it ends. `tenant` may end with `@SITE`.
+/// Sends a request again for as long as the reply is `Repeat`, and returns the final reply. `tenant` may end with `@SITE`.
 fn send(tree: &mut MemoryTree, tenant: &str, root: &str, action: TenantAction) -> TenantReply {
     let mut replies =
         (0..10).map(|_| tree.serve(&request(tree, tenant, root, action.clone()), usize::MAX));

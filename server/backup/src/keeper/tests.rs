@@ -14,7 +14,7 @@ use super::error::{VERSION_MAX, VERSION_MIN};
 use super::testing::{Node, Snapshot, frame, log_record};
 use super::{Converted, KeeperError, KeeperSummary, convert};
 
-/// A snapshot of version 6 that `testing` had no part in: its fields were packed by hand, and libzstd compressed them.
+/// A version 6 snapshot made without our encoder (`testing`): its fields were packed by hand, and libzstd compressed them.
 /// It has `/log` with the counter 17 and a digest ACL for `u:p`, an ephemeral child, one session, and `/keeper`.
 const FOREIGN_V6: &str = "\
     28b52ffd0458cd06004408062e0132000100300004efcdab00030001011f000000066469676573741e753a4a7137774d\

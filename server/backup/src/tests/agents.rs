@@ -29,7 +29,7 @@ async fn backed_up(id: Option<&str>) -> (FakeEnsemble, FaultyStore, Archive) {
     (fake, bucket, agent)
 }
 
-/// Runs a pass that must fail without writing anything.
+/// Runs one backup pass, which must fail without writing anything, and returns its error.
 async fn refusal(fake: &mut FakeEnsemble, bucket: &FaultyStore, mut agent: Archive) -> BackupError {
     let before = bucket.paths("");
     let error = agent.pass(&fake.observe()).await.unwrap_err();
@@ -50,7 +50,7 @@ async fn copy_of(bucket: &FaultyStore, id: Option<&str>) -> FakeEnsemble {
 #[tokio::test]
 async fn agent_refuses_to_continue_backup_of_another_ensemble() {
     let (_, bucket, _) = backed_up(None).await;
-    // The same zxids at other times, fewer transactions, and later ones only.
+    // The other ensemble has the same zxids with other timestamps, or fewer transactions, or only transactions of a later epoch.
     for (elections, writes) in [(0, 20), (0, 4), (4, 9)] {
         let mut other = FakeEnsemble::new(77);
         (0..elections).for_each(|_| other.elect());
@@ -191,7 +191,7 @@ async fn apaches_uncommitted_tail_is_not_uploaded_even_if_it_leaves_the_digest_u
     fake.depose(vec![TxnBody::CreateSession { timeout_ms: 4000 }]);
     fake.rejoin_by_snapshot();
     fake.write(1);
-    // The snapshot that shows the hole is gone, and the log file with the hole is not.
+    // Purge the snapshot that reveals the gap in the history, but keep the log file that contains the gap.
     fake.snapshot();
     fake.purge(1);
     fake.back_up(&mut agent).await;
@@ -213,7 +213,7 @@ async fn backup_fails_if_transaction_log_file_of_server_is_missing() {
     let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     fake.write(5);
     std::fs::remove_file(fake.path().join("version-2/log.100000001")).unwrap();
-    // Also right after an election, when the server's zxid names no transaction.
+    // The second round runs right after an election, when the server's zxid is the start of an epoch and not a transaction.
     for _ in 0..2 {
         let agent = fake.agent(&bucket.store()).await;
         let error = refusal(&mut fake, &bucket, agent).await;
@@ -272,7 +272,7 @@ async fn ensemble_restored_from_backup_continues_that_backup_only_with_explicit_
     }
 }
 
-/// Runs a pass of `second` while the agent of `fake` is at work.
+/// Keeps the agent `first` running backup passes until the competing pass `second` fails, and returns that error.
 async fn beside(
     fake: &mut FakeEnsemble,
     first: &mut Archive,
@@ -287,7 +287,8 @@ async fn beside(
     }
 }
 
-/// An agent whose successor waits for more than a minute, unless it sees a record.
+/// Returns an agent that uploads every 30 s. Another agent must therefore wait for more than a minute to take over,
+/// unless a new journal record proves that this one is alive.
 async fn slow_agent(fake: &mut FakeEnsemble, bucket: &FaultyStore) -> Archive {
     let options = BackupOptions {
         log_every: Duration::from_secs(30),
@@ -340,7 +341,7 @@ async fn second_backup_agent_fails_while_first_is_running_and_takes_over_after_i
         error.contains("in use by another agent") && error.contains("zk-1"),
         "{error}"
     );
-    // An agent with short passes is waited for only briefly.
+    // If the previous agent uploads often, a successor has to wait only briefly before it takes over.
     let mut first = fake.agent(&bucket.store()).await;
     fake.back_up(&mut first).await;
     fake.back_up(&mut second).await;

@@ -14,7 +14,7 @@ use crate::{BackupOptions, RestoreTarget, read_state};
 const PASSES_PER_DAY: i64 = 2880;
 const KEEP_DAYS: u64 = 2;
 
-/// Runs a pass every 30 s, with a write before each or without any.
+/// Runs a backup pass every 30 s. If `has_writes` is true, a write precedes each pass.
 async fn run(has_writes: bool) {
     let options = BackupOptions {
         keep: Some(Duration::from_hours(24 * KEEP_DAYS)),

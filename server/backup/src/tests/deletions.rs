@@ -8,7 +8,7 @@ use super::faulty_store::FaultyStore;
 use super::restored;
 use crate::{BackupError, DeletionDoubt, RestoreTarget};
 
-/// Plays `steps` on `/app` with the children a, b and c. Returns the zxid at the step `here`, and the restored zxid.
+/// Executes `steps` on `/app` with the children a, b and c. Returns the zxid at the step `here`, and the restored zxid.
 ///
 /// Other steps are `gap`, `wait MINUTES`, and `SESSION OPERATION PATH`. Session 0 is the server.
 async fn play(steps: &str) -> (Zxid, Result<Zxid, DeletionDoubt>) {

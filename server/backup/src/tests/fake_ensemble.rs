@@ -92,7 +92,7 @@ pub(super) fn delete(path: &str) -> TxnBody {
 }
 
 impl FakeEnsemble {
-    /// A new ensemble in epoch 1, so many ms after September 2020.
+    /// Creates an ensemble in epoch 1, whose clock starts `began_ms` after a fixed time in September 2020.
     pub(super) fn new(began_ms: i64) -> Self {
         let mut fake = Self {
             dir: tempfile::tempdir().unwrap(),
@@ -144,7 +144,7 @@ impl FakeEnsemble {
         (last.zxid == zxid || zxid.counter() == 0).then_some(&last.state)
     }
 
-    /// Applies a transaction to `db`, a second after the previous event.
+    /// Builds a transaction and applies it to `db`. Advances the clock by one second.
     fn propose(
         &mut self,
         db: &mut Database,
@@ -170,7 +170,7 @@ impl FakeEnsemble {
         txn.encode()
     }
 
-    /// A leader puts the results into its transactions, so that they can be replayed over a fuzzy snapshot.
+    /// Fills in the results of `body`, as a leader does, so that the transaction can be replayed over a fuzzy snapshot.
     fn make_idempotent(&mut self, body: &mut TxnBody, db: &Database, session: SessionId) {
         if let TxnBody::Create(create) = body {
             self.creates += 1;
@@ -208,7 +208,7 @@ impl FakeEnsemble {
         zxid
     }
 
-    /// Creates so many nodes.
+    /// Commits the creation of `count` nodes.
     pub(super) fn write(&mut self, count: u32) {
         for _ in 0..count {
             let path = format!("/n{}", self.committed);
@@ -220,7 +220,7 @@ impl FakeEnsemble {
         self.committed = z(self.committed.epoch().0 + 1, 0);
     }
 
-    /// The server logs proposals that no other server has, and drops out. The others elect a leader.
+    /// Makes the server log proposals that no other server has and go offline. The other servers then elect a leader.
     pub(super) fn depose(&mut self, proposals: Vec<TxnBody>) {
         let (mut db, mut zxid) = (self.db.clone(), self.committed);
         let before = self
@@ -241,7 +241,7 @@ impl FakeEnsemble {
         self.offline_at.get_or_insert(self.history.len());
     }
 
-    /// The server comes back by TRUNC and DIFF.
+    /// Brings the offline server back in sync by TRUNC and DIFF.
     pub(super) fn rejoin_by_diff(&mut self) {
         if let Some((path, len)) = self.uncommitted.take() {
             self.roll();
@@ -261,7 +261,7 @@ impl FakeEnsemble {
         }
     }
 
-    /// The server comes back by SNAP. Apache continues in the same log file, unless it has restarted.
+    /// Brings the offline server back in sync by SNAP. Apache continues in the same log file, unless it has restarted.
     pub(super) fn rejoin_by_snapshot(&mut self) {
         (self.offline_at, self.uncommitted) = (None, None);
         if !self.is_apache {
@@ -284,7 +284,7 @@ impl FakeEnsemble {
         self.fuzzy_snapshot(0);
     }
 
-    /// Writes a snapshot that has so many transactions after its name.
+    /// Writes a fuzzy snapshot, which includes up to `later` transactions after the zxid in its file name.
     pub(super) fn fuzzy_snapshot(&mut self, later: u32) {
         self.roll();
         let last = self.db.last_applied();
@@ -315,7 +315,7 @@ impl FakeEnsemble {
         zxids
     }
 
-    /// Keeps so many snapshots, and the logs that they need.
+    /// Deletes all but the newest `keep` snapshots and the logs that they need.
     pub(super) fn purge(&self, keep: usize) {
         let (snapshots, logs) = (self.names("snapshot."), self.names("log."));
         let oldest = snapshots[snapshots.len().saturating_sub(keep)];
@@ -344,7 +344,7 @@ impl FakeEnsemble {
         self.elect();
     }
 
-    /// The answer to an agent, a second after the previous event.
+    /// Advances the clock by one second, and returns the server status that a backup agent would observe.
     pub(super) fn observe(&mut self) -> Observation {
         self.now_ms += 1000;
         Observation {
@@ -379,7 +379,7 @@ impl FakeEnsemble {
         opened.await.unwrap()
     }
 
-    /// Runs a pass that must succeed, and the read-back that is due.
+    /// Runs a backup pass that must succeed, followed by the verification of the backup if that is due.
     pub(super) async fn back_up(&mut self, agent: &mut Archive) {
         agent.pass(&self.observe()).await.unwrap();
         if let Some(proof) = agent.read_back_if_due() {

@@ -104,7 +104,7 @@ impl<'a> World<'a> {
         Reader::new(self.store.store(), keys(&self.keys))
     }
 
-    /// Many of these leave the digest as it is.
+    /// Draws a random transaction. Many of the drawn types leave the tree digest unchanged.
     fn transaction(&mut self) -> (SessionId, TxnBody) {
         let session = SessionId(1 + self.below(3) as i64);
         let path = format!("/{}", self.below(6));
@@ -160,7 +160,8 @@ impl<'a> World<'a> {
             29 if is_online => self.fake.roll(),
             30..33 => self.fake.now_ms += 1000 * self.below(1200) as i64,
             33..35 if is_online => self.kill_agent().await,
-            // Where the first record has a wrong time, nothing can show that.
+            // Let clocks jump only after the first recovery point, because a wrong time in the first
+            // journal record is undetectable.
             35 if self.has_clock_jumps && !self.promised.is_empty() => self.jump(),
             36 if self.has_losses => self.lose_object(),
             37 if !self.keys.is_empty() => {
@@ -173,7 +174,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Makes one clock wrong, or both right.
+    /// Skews the leader's or the agent's clock by 30 days, or corrects the clock that is already skewed.
     fn jump(&mut self) {
         let skew = [-30 * DAY_MS, 30 * DAY_MS][self.below(2)];
         let was_wrong = self.fake.leader_skew_ms != 0 || self.fake.agent_skew_ms != 0;
@@ -214,11 +215,11 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    /// The agent must recover from everything by itself, in a few passes.
+    /// Retries a backup pass until it succeeds. The agent must recover from any injected fault within a few attempts.
     async fn pass(&mut self) {
         let mut errors = Vec::new();
         while let Err(error) = self.try_pass().await {
-            // It cannot tell this server from another, and names the remedy.
+            // The agent cannot tell this server from an unrelated ensemble, so apply the remedy that its error names.
             if matches!(
                 error,
                 BackupError::OtherEnsemble {
@@ -228,7 +229,7 @@ impl<'a> World<'a> {
             ) {
                 (self.options.after_restore, self.agent) = (true, None);
             }
-            // Two rotations without a pass between them.
+            // The key was rotated twice between two passes, so give the agent the backup's current key again.
             if let BackupError::OtherKey { recipients, .. } = &error {
                 let newest = self.keys.pop().unwrap();
                 self.keys.extend([recipients[0].clone(), newest]);
@@ -239,7 +240,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The store fails in the middle of a pass. The agent survives that or not.
+    /// Makes the store fail in the middle of a backup pass, and then restarts the agent half of the time.
     async fn kill_agent(&mut self) {
         let (writes, loses_answer) = (self.below(4), self.one_in(2));
         self.store.bucket().writes_left = Some(writes);
@@ -270,7 +271,7 @@ impl<'a> World<'a> {
         self.coverage.losses += 1;
     }
 
-    /// The ensemble is lost, and restored in place to a reported state.
+    /// Simulates the loss of the ensemble, and restores it in place to a reported recovery point.
     async fn fork(&mut self) {
         let promised = self.retained();
         if promised.is_empty() {
@@ -281,7 +282,7 @@ impl<'a> World<'a> {
         self.fake
             .restore_from(StateSource::Backup(self.reader()), target)
             .await;
-        // Two restores of one backup have the same zxid, which the history of the model cannot hold.
+        // Two restores of one backup reuse a zxid. The model's history must be ordered by zxid, so drop the superseded states.
         if self.fake.history.last().unwrap().zxid <= before {
             let restored = self.fake.history.pop().unwrap();
             self.fake.history.retain(|state| state.zxid < restored.zxid);
@@ -311,7 +312,7 @@ impl<'a> World<'a> {
         ))
     }
 
-    /// The state that a target must give; `None` if it must be refused.
+    /// Returns the state that a restore to `target` must produce, or `None` if the restore must be refused.
     fn expected(&self, target: &RestoreTarget, found: Zxid) -> Option<&Fingerprint> {
         match target {
             RestoreTarget::Zxid(zxid) => self.fake.state_at(*zxid),
@@ -331,9 +332,9 @@ impl<'a> World<'a> {
         match self.below(9) {
             0 => RestoreTarget::Newest,
             1..3 => RestoreTarget::Zxid(zxid),
-            // Proposals that were never committed have such zxids.
+            // The next zxid may belong to a proposal that was never committed.
             3..5 => RestoreTarget::Zxid(z(zxid.epoch().0, zxid.counter() + 1)),
-            // Events are at whole seconds.
+            // Transactions have whole-second timestamps, so this time lies between two of them.
             5..8 => RestoreTarget::Time(timestamp(at_ms + 500)),
             _ => RestoreTarget::Time(timestamp(at_ms + 500 + 1000 * self.below(2000) as i64)),
         }
@@ -362,7 +363,7 @@ impl<'a> World<'a> {
                 assert!(*zxid >= last.zxid, "{zxid} is older than {last:?}");
             }
             self.judge(&target, restored);
-            // The server's directory has no agent's clock that could expose the leader's.
+            // An import from the server's directory has no agent timestamps, so it cannot detect a jump of the leader's clock.
             let is_checkable = !(self.has_clock_jumps && matches!(target, RestoreTarget::Time(_)));
             if self.fake.offline_at.is_none() && is_checkable && self.one_in(2) {
                 self.check_import(target).await;

@@ -20,7 +20,7 @@ async fn restore_by_time_fails_outside_backup_range_or_where_leader_clock_went_b
     let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     let (store, mut times) = (bucket.store(), Vec::new());
     let mut agent = fake.agent(&store).await;
-    // The leader's clock goes back by half an hour in the third hour, which leaves its times in order.
+    // The leader's clock goes back by half an hour in the third hour. Its hourly transactions still have increasing timestamps.
     for skew_ms in [0, 0, -HOUR_MS / 2, 0, 0] {
         fake.leader_skew_ms = skew_ms;
         fake.write(1);

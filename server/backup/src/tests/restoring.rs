@@ -82,7 +82,7 @@ async fn a_restore_closes_sessions_and_frees_their_locks() {
     assert_eq!(restored.sessions, 1);
     assert_eq!((db.session_count(), db.ephemeral_count()), (0, 0));
     assert_eq!(db.node_count() + 1, fake.db.node_count());
-    // The same from the server's files, and from its snapshot alone.
+    // Repeat the restore from the server's data directory, and then from its snapshot file alone.
     fake.snapshot();
     fake.write(1);
     let (from, to) = (StateSource::Server(fake.path(), None), dir.path().join("b"));

@@ -48,7 +48,7 @@ async fn stored_retention_period_is_shortened_only_by_explicit_setting() {
 
 #[tokio::test]
 async fn backup_of_earlier_release_without_stored_retention_period_keeps_oldest_write() {
-    // An earlier release wrote all records, or all but the first.
+    // Make all journal records, or all but the first, look as if an earlier release had written them.
     for (kept, expected) in [(0, 30), (1, 90)] {
         let (mut fake, bucket, _) = month(days(90)).await;
         for path in bucket.paths("journal").into_iter().skip(kept) {

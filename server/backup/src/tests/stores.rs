@@ -22,7 +22,7 @@ async fn two_chains() -> (FakeEnsemble, FaultyStore, Archive) {
     (fake, bucket, agent)
 }
 
-/// The digest that a server has which starts on a copy of `version-2`.
+/// Copies the backup's `version-2` folder to a data directory, and returns the tree digest that a server loads from it.
 fn digest_of_copy(bucket: &FaultyStore) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("version-2")).unwrap();

@@ -22,7 +22,7 @@ fn list(sids: &[i64], version: i64) -> String {
     format!("{}\nversion={version:x}", lines.join("\n"))
 }
 
-/// `sids` with empty disks, none of which gives a vote by itself.
+/// Starts the servers `sids` with empty disks and `db.autocreate=false`, so that none of them votes before a bootstrap.
 fn empty(sids: &[i64]) -> Cluster {
     let mut c = Cluster::new(&list(sids, 0));
     c.auth.skip_acl = true;
@@ -57,7 +57,7 @@ fn change(joining: &[i64], leaving: &[i64]) -> Request {
     })
 }
 
-/// Changes the members through the leader; gives the new config.
+/// Reconfigures the ensemble through its leader, and returns the new config.
 fn reconfig(c: &mut Cluster, joining: &[i64], leaving: &[i64]) -> Membership {
     let leader = c.leader().unwrap();
     let (conn, _) = c.connect(leader, None);
@@ -90,14 +90,14 @@ fn empty_ensemble_forms_once_a_quorum_is_told_to_bootstrap() {
     c.form(2);
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(2));
-    // The third is synchronized, which is as good, and to ask again does no harm.
+    // Server 3 gets its vote by synchronizing with the leader. Repeating the bootstrap on any server is harmless.
     assert!(c.status(3).has_vote && c.status(3).serving);
     for sid in [1, 2, 3] {
         c.form(sid);
     }
     assert!(said(&c, 3, "Bootstrapped") && !c.trace.iter().any(|s| s.contains("BootstrapRefused")));
     assert_eq!(c.leader(), Some(2), "nobody is disturbed");
-    // The word outlives a restart, until there is something to lose.
+    // A bootstrap survives a restart, even though the servers have no transactions yet.
     stop(&mut c, &[1, 2, 3]);
     for sid in [1, 2] {
         c.start(sid);
@@ -178,7 +178,7 @@ fn unlisted_observer_keeps_observing_across_reconfigs_and_restarts() {
     assert!(observes(&c) && c.leader().is_some());
 }
 
-/// 2 and 3 come back as they were while they were the majority of three.
+/// Servers 2 and 3 restart from disks that date from when they were a majority of three voters.
 #[test]
 fn removed_members_restarted_from_old_disks_do_not_elect_a_leader() {
     let mut c = formed(&[1, 2, 3]);
@@ -208,7 +208,7 @@ fn removed_members_restarted_from_old_disks_do_not_elect_a_leader() {
         assert!(c.status(sid).joining && !c.status(sid).has_vote && c.status(sid).serving);
     }
 
-    // Two disks of then and one list of then: what the other one has of the members is believed.
+    // Both servers have old disks, and server 2 also has the old member list. It must adopt the newer config of server 3.
     stop(&mut c, &[1, 2, 3]);
     c.put_disk(2, two);
     c.put_disk(3, three);
@@ -220,7 +220,7 @@ fn removed_members_restarted_from_old_disks_do_not_elect_a_leader() {
     assert!(c.status(2).joining);
 }
 
-/// The config that has 2 is proposed, 2 loses its disk, and nobody who knows the config names it.
+/// Server 2 loses its disk after the config that adds it was proposed, and restarts with a member list that lacks it.
 #[test]
 fn server_wiped_during_the_reconfig_that_adds_it_does_not_count_toward_the_election_quorum() {
     let mut c = formed(&[1]);

@@ -46,7 +46,7 @@ fn limit(c: &mut Cluster, sids: &[i64], bytes: u64) {
 fn code(c: &mut Cluster, conn: ConnId, request: Request) -> i32 {
     c.send(1, conn, 1, request);
     if !c.inbox.contains_key(&conn) {
-        // A write waits after a refusal.
+        // After a refusal, the server delays the next write, so wait for the reply.
         c.run(100);
     }
     c.headers(conn)[0].1
@@ -60,7 +60,7 @@ fn with_data() -> (Cluster, ConnId) {
     (c, conn)
 }
 
-/// Creates nodes below `/` until they have used their allowance of the reserve.
+/// Creates children of `/` until they have used up their share of the capacity reserve.
 fn use_allowance(c: &mut Cluster, conn: ConnId) {
     let mut n = 0;
     for len in [1000, 0] {
@@ -217,7 +217,7 @@ fn superuser_can_write_the_multi_cluster_registry_node_at_the_memory_limit() {
 fn acl_reused_by_another_node_frees_no_capacity_for_a_new_acl() {
     let set_acl = |path: &str, perms| Request::SetAcl {
         path: path.into(),
-        // Too long for the reserve.
+        // This ACL is too large to fit into the capacity reserve.
         acl: Some(
             (0..300)
                 .map(|n| Acl {

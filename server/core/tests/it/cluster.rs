@@ -23,7 +23,7 @@ pub(crate) use disk::{Disk, body_of, load};
 /// Step limit, higher than any scenario needs, so that a livelock fails its test instead of hanging.
 const STEPS_MAX: usize = 200_000;
 
-/// How a member is set where a test says nothing else.
+/// Returns the default settings of a member, which tests override as needed.
 pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
     PeerConfig {
         sid,
@@ -89,10 +89,10 @@ pub(crate) struct Cluster {
     next_link: u64,
     next_conn: u64,
     pub(crate) inbox: BTreeMap<ConnId, Vec<ClientEvent>>,
-    /// The connections whose sockets accept nothing. The test reports on their send queues.
+    /// Client connections whose socket buffer is full. The test itself reports the state of their send queues to the server.
     pub(crate) blocked_sockets: BTreeSet<ConnId>,
     send_meters: BTreeMap<ConnId, SendMeter>,
-    /// The instructions of the flow control.
+    /// The commands that the servers' flow control has issued to client sockets.
     pub(crate) commands: Vec<(ConnId, SocketCommand)>,
     /// The connections that were closed with a reset.
     pub(crate) resets: Vec<ConnId>,
@@ -234,13 +234,13 @@ impl Cluster {
         self.settle();
     }
 
-    /// A member starts, and what it says has not reached anybody yet.
+    /// Starts a member, but does not deliver the messages that it sends yet.
     pub(crate) fn boot(&mut self, sid: i64) {
         let sid = Sid(sid);
         let id = self.server_id(sid);
         let configs = self.members[&sid].disk.configs.clone();
         let file = Membership::parse(&self.text).unwrap();
-        // As the shell does: the newer one counts, what was written down on a tie.
+        // Like the real server, use the stored config unless the config file has a newer version.
         let kept = configs.filter(|c| c.committed.version >= file.version);
         let membership = kept.as_ref().map_or(file, |c| c.committed.clone());
         let config = PeerConfig {
@@ -276,7 +276,7 @@ impl Cluster {
         self.carry_out(sid, out);
     }
 
-    /// A server starts whose file is `text`, be it a member or not.
+    /// Starts a new server with `text` as its config file, which need not list that server.
     pub(crate) fn join(&mut self, sid: i64, text: &str) {
         self.members.insert(Sid(sid), Member::default());
         let file = std::mem::replace(&mut self.text, text.to_owned());
@@ -298,7 +298,7 @@ impl Cluster {
         self.members[&member].copy_of.unwrap_or(member)
     }
 
-    /// Lets virtual time pass.
+    /// Runs the cluster for `ms` of virtual time.
     pub(crate) fn run(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         self.settle();
@@ -312,7 +312,8 @@ impl Cluster {
         panic!("a deadline does not move on");
     }
 
-    /// Goes to the next deadline of a member, and tells those whose it is; false when there is none up to `end`.
+    /// Advances the clock to the next timer or packet arrival, and ticks the members that are due.
+    /// Returns false if nothing is due by `end`.
     fn tick(&mut self, end: u64) -> bool {
         let next = self
             .members
@@ -344,7 +345,7 @@ impl Cluster {
         true
     }
 
-    /// Lets time pass that nobody notices, as when a machine stops for a while.
+    /// Advances the clock without firing any timers, as if all machines were frozen for `ms`.
     pub(crate) fn stall(&mut self, ms: u64) {
         self.now_ms += ms;
     }
@@ -545,7 +546,7 @@ impl Cluster {
         self.queue.push_back((me, disk.carry_out(seq, op)));
     }
 
-    /// Tries the dials; those whose patience is over fail.
+    /// Retries the pending connection attempts, and fails those whose deadline has passed.
     fn dial(&mut self) {
         for (me, link, leader, until) in std::mem::take(&mut self.dialing) {
             let target = self.members.iter().find(|(sid, m)| match leader {
@@ -569,7 +570,7 @@ impl Cluster {
         }
     }
 
-    /// The far end of a connection, and whether it is the leader's.
+    /// Returns the server and the link id at the other end of a quorum connection, and whether that end is the leader.
     fn other_end(&self, me: Sid, link: LinkId) -> Option<(Sid, LinkId, bool)> {
         self.links.iter().find_map(|(learner, a, leader, b)| {
             if (*learner, *a) == (me, link) {
@@ -620,18 +621,18 @@ impl Cluster {
         self.settle();
     }
 
-    /// A server judges logins by these from here on.
+    /// Replaces the credentials with which server `sid` authenticates clients.
     pub(crate) fn judge_by(&mut self, sid: i64, credentials: Credentials) {
         self.give(Sid(sid), Input::Credentials(Box::new(credentials)));
         self.settle();
     }
 
-    /// The file of all that start from here on.
+    /// Sets the config file of all servers that start later.
     pub(crate) fn set_file(&mut self, text: &str) {
         text.clone_into(&mut self.text);
     }
 
-    /// A server is about to stop.
+    /// Tells server `sid` that it is about to shut down.
     pub(crate) fn ask_to_leave(&mut self, sid: i64) {
         self.give(Sid(sid), Input::Leave);
         self.settle();

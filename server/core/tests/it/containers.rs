@@ -51,7 +51,7 @@ fn with_cleanup() -> (Cluster, ConnId) {
     (c, conn)
 }
 
-/// Lets time pass while the client stays alive.
+/// Runs the cluster for `ms`, and pings every second to keep the client's session alive.
 fn pass(c: &mut Cluster, conn: ConnId, ms: u64) {
     for _ in 0..ms / 1000 {
         c.run(1000);
@@ -131,7 +131,7 @@ fn new_leader_continues_container_cleanup() {
     assert!(!has(&mut c, conn, "/c"));
 }
 
-/// Both are found at once, and deleted a second apart: the turn of the second comes when it is used again.
+/// One scan finds both empty containers, and they are deleted a second apart. The second gets a new child before its turn.
 #[test]
 fn container_refilled_before_its_cleanup_is_skipped_without_a_txn() {
     let (mut c, conn) = with_cleanup();

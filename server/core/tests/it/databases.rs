@@ -59,7 +59,7 @@ fn very_deep_tree_round_trips_without_stack_overflow() {
     thread.spawn(round_trip).unwrap().join().unwrap();
 }
 
-/// Apache's server 255 makes such ids in the first hours after its machine has started.
+/// An Apache server with id 255 generates such session ids in the first hours after its machine has booted.
 #[test]
 fn session_id_that_resembles_a_ttl_owner_still_owns_its_ephemerals() {
     let session = SessionId(0xff00_0012_3456_0000_u64.cast_signed());

@@ -18,7 +18,7 @@ fn set(data: &'static [u8]) -> Request {
     }
 }
 
-/// Does one thing as a client of `sid`.
+/// Sends one request over a new connection to server `sid`, and returns everything that the client receives.
 fn ask(c: &mut Cluster, sid: i64, request: Request) -> Vec<ClientEvent> {
     let (conn, _) = c.connect(sid, None);
     c.take(conn);
@@ -28,7 +28,7 @@ fn ask(c: &mut Cluster, sid: i64, request: Request) -> Vec<ClientEvent> {
     got
 }
 
-/// What `sid` has at the path.
+/// Returns the raw reply of server `sid` to a `getData` of `/a`.
 fn data(c: &mut Cluster, sid: i64) -> Vec<u8> {
     let read = Request::GetData {
         path: "/a".into(),
@@ -44,8 +44,8 @@ fn has(frame: &[u8], data: &[u8]) -> bool {
     frame.windows(data.len()).any(|part| part == data)
 }
 
-/// Three members, of which one has other data than was written, and nobody knows it; and a session that is so young
-/// that its end is no write yet.
+/// Returns three members, of which `wrong` has corrupted data that no server has detected yet. Also returns a new
+/// session, which will not expire soon and so causes no write that would reveal the mismatch.
 fn with_wrong_data(wrong: i64) -> (Cluster, ConnectResponse) {
     let mut c = three();
     c.may_differ = true;
@@ -94,7 +94,7 @@ fn mismatch_without_a_digest_quorum_is_reported_and_servers_keep_serving() {
     c.run(3000);
     assert!(said(&c, "3: NoDigestQuorum") && !said(&c, "Outvoted"));
     assert!(c.status(1).serving && c.status(3).serving);
-    // The third decides when it is back.
+    // Once server 2 is back, its digest breaks the tie.
     c.start(2);
     c.run(3000);
     ask(&mut c, 3, create("/c", 0));
@@ -106,7 +106,7 @@ fn mismatch_without_a_digest_quorum_is_reported_and_servers_keep_serving() {
 #[test]
 fn server_with_a_minority_digest_serves_no_clients_until_resynchronized() {
     let (mut c, session) = with_wrong_data(1);
-    // It is informed, and cut off before a leader has sent anything.
+    // Server 1 learns that its digest is in the minority, and is partitioned before a leader can resynchronize it.
     let (conn, _) = c.connect(3, Some(&session));
     c.send_until(3, conn, (1, create("/b", 0)), "1: Outvoted");
     c.cut_off(3);
@@ -153,7 +153,7 @@ fn server_with_a_minority_digest_restarted_before_resync_does_not_serve_its_old_
             c.back(other);
         }
         c.run(10_000);
-        // Nobody has written anything since.
+        // The data is repaired although no client has written anything since.
         assert_eq!(c.status(wrong).digest, c.status(2).digest);
         assert!(c.status(wrong).has_vote && c.status(wrong).serving);
         assert!(has(&data(&mut c, wrong), RIGHT), "{wrong}");

@@ -15,7 +15,7 @@ fn willing(sid: i64) -> LearnerInfo {
     }
 }
 
-/// The offers that the leader has made on `link` since the last call.
+/// Returns the early commit offers that the leader has sent on `link` since the last call.
 fn offers(s: &mut ScriptedServer, link: LinkId) -> Vec<Zxid> {
     let offer = |packet| {
         let Packet::CommitIfLogged(zxid) = packet else {

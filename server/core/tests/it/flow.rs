@@ -1,4 +1,4 @@
-//! Tests the flow control: when reads run, when sockets are read, and which connection pays for a full budget.
+//! Tests the flow control: when reads run, when sockets are read, and which connection is closed when a memory budget is full.
 
 use zk_core::config::{ClientLimits, FlowLimits};
 use zk_core::socket::{SocketCommand, SocketEvent, Unsent};
@@ -14,7 +14,7 @@ const BUDGET: u64 = 1_000_000;
 const TIMEOUT_MS: u64 = 20_000;
 const EPHEMERAL: i32 = 1;
 
-/// Starts an ensemble with the large znodes `/0` to `/19`, and a window of two values. Clients use the follower 1.
+/// Starts an ensemble with the large znodes `/0` to `/19`, and a send window of two such values. Clients use follower 1.
 fn ensemble() -> (Cluster, ConnId) {
     let mut c = Cluster::new(THREE);
     c.session_timeout_ms = 20_000;
@@ -163,7 +163,7 @@ fn client_with_a_backlog_is_shed_after_it_unless_it_holds_a_lock() {
 fn session_outlasts_its_timeout_while_the_server_does_not_read_its_socket() {
     let (mut c, _) = ensemble();
     let (conn, _) = c.connect(1, None);
-    // A complete frame waits for no client, so nothing evicts it.
+    // The other connection fills the budget with a complete frame. It is not stalled by its client, so it is not evicted.
     let (other, _) = c.connect(1, None);
     report(&mut c, other, SocketEvent::Received(BUDGET));
     report(&mut c, conn, SocketEvent::Announced(50_000));

@@ -24,7 +24,7 @@ fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     answers.first().expect("an answer").1
 }
 
-/// Checks that server `sid` keeps its data and names the fork, and then lets it give that data up.
+/// Checks that server `sid` keeps its data and reports the fork, and then runs `accept-loss` on it.
 #[track_caller]
 fn accept_loss(c: &mut Cluster, sid: i64) {
     let (status, fork) = (c.status(sid), c.status(3).forks[0]);
@@ -37,7 +37,7 @@ fn accept_loss(c: &mut Cluster, sid: i64) {
     c.run(LONG_MS);
 }
 
-/// The third has `/tail`, which nobody else got; the others went on in epoch 2 with `/b`, and are away.
+/// Returns a stopped ensemble in which only server 3 has `/tail`, and servers 1 and 2 have written `/b` in epoch 2.
 fn parted() -> Cluster {
     let mut c = three();
     assert_eq!(ask(&mut c, 1, create("/a", 0)), 0);
@@ -82,7 +82,7 @@ fn ensemble_continues_from_the_survivors_history_after_forced_recovery() {
         assert_eq!(found, [0, 0, -101, 0], "server {sid}");
     }
 
-    // The members can be changed again, and everybody starts again with what came of it.
+    // Reconfiguration works again after the recovery, and all servers restart with the resulting config.
     for line in ["server.1=a:2888:3888;2181", "server.2=b:2888:3888;2181"] {
         let change = ReconfigRequest {
             joining: Some(line.to_owned()),
@@ -115,7 +115,7 @@ fn stale_looking_member_adopts_the_forced_config_from_the_leader() {
     accept_loss(&mut c, 1);
     assert!(c.status(1).serving && !c.status(1).has_vote);
     assert_eq!(c.status(1).digest, c.status(3).digest);
-    // Even with its old volume and without the list it cannot win with what it has more.
+    // Even with its old disk and the old member list, server 1 must not win the election with its longer history.
     c.power_fails(&[1]);
     c.put_disk(1, before);
     c.set_file("server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888");
@@ -126,7 +126,7 @@ fn stale_looking_member_adopts_the_forced_config_from_the_leader() {
     assert_eq!(ask(&mut c, 1, exists("/b", false)), -101);
 }
 
-/// A stopped ensemble in which server 3 took part in the founding, but has missed every transaction.
+/// Returns a stopped ensemble in which server 3 took part in the bootstrap, but has missed every transaction.
 fn survivor_without_transactions() -> Cluster {
     let mut c = three();
     c.transfer(3, Some(2));
@@ -187,7 +187,7 @@ fn member_ahead_of_the_recovered_server_rejoins_only_after_accept_loss_and_one_b
     c.send(3, conn, 1, create("/tail", 0));
     c.run(100);
     c.power_fails(&[1, 3]);
-    // Without its mark, server 1 does not know that the write is committed.
+    // Without its recorded commit point, server 1 does not know that the write is committed.
     let unmarked = c.disk(1).unmarked();
     c.put_disk(1, unmarked);
     c.put_disk(3, survivor);

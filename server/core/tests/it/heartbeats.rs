@@ -6,7 +6,7 @@ use zk_wire::client::Request;
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, exists};
 
-/// Three servers that give up on Apache's after ten seconds.
+/// Starts three servers with a `syncLimit` of ten seconds, so that only heartbeats can detect a failure quickly.
 fn patient(heartbeat_timeout_ms: u64) -> Cluster {
     let mut c = Cluster::new(THREE);
     c.sync_limit = 10;
@@ -134,7 +134,7 @@ fn leader_deposed_during_a_pause_serves_no_stale_read_after_a_sync() {
     assert_eq!(c.headers(writer), [(1, 0)]);
     c.send(3, reader, 2, sync());
     c.send(3, reader, 3, exists("/new", false));
-    // It hears its client before it hears that the others are gone.
+    // The old leader receives its client's requests before it learns that its followers have left.
     let is_client = |input: &Input| matches!(input, Input::ClientFrame { .. });
     c.resume(3, |waiting| {
         let (first, then): (Vec<_>, Vec<_>) = waiting.drain(..).partition(is_client);

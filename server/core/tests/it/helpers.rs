@@ -10,7 +10,7 @@ use crate::cluster::{ClientEvent, Cluster};
 
 pub(crate) const THREE: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888";
 
-/// Three members that elected the third.
+/// Starts three members, with server 3 as the leader.
 pub(crate) fn three() -> Cluster {
     let mut c = Cluster::new(THREE);
     for sid in [1, 2, 3] {
@@ -63,7 +63,7 @@ pub(crate) fn exists(path: &str, watch: bool) -> Request {
     }
 }
 
-/// The body of the only answer that came.
+/// Decodes the only reply that the client has received, which must be a success.
 #[track_caller]
 pub(crate) fn answer(c: &mut Cluster, conn: ConnId, op: OpCode) -> Response {
     let got = c.take(conn);

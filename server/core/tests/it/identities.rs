@@ -24,7 +24,7 @@ pub(crate) const SUPER: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 /// The sentinel with which `Cluster::headers` represents a closed connection.
 const CLOSED: (i32, i32) = (i32::MIN, 0);
 
-/// Three members; clients are on one that follows.
+/// Starts three members with `auth`, and returns the cluster and the id of a follower.
 fn three(auth: AuthSettings) -> (Cluster, i64) {
     let mut c = Cluster::new(THREE);
     c.auth = auth;
@@ -90,7 +90,7 @@ fn who_am_i(c: &mut Cluster, sid: i64, conn: ConnId) -> Vec<(String, String)> {
     who.into_iter().map(|i| (i.scheme, i.user)).collect()
 }
 
-/// Events that came, and whether anything else did.
+/// Takes the watch events that the client has received. Panics if it has received anything else.
 fn events(c: &mut Cluster, conn: ConnId) -> Vec<(EventKind, String)> {
     let decode = |got| {
         let ClientEvent::Frame(frame) = got else {
@@ -309,7 +309,7 @@ fn super_digest_rotation_revokes_the_old_and_accepts_the_new_on_live_connections
         ],
     );
     assert_eq!(c.headers(conn), [(-4, 0), (1, 0), (2, 0)]);
-    // During a rotation both are good.
+    // During a rotation, both the old and the new superuser digest are valid.
     c.judge_by(follower, super_is(&[SUPER, U]));
     c.send_all(follower, conn, [(3, set("/a")), (4, get("/a", false))]);
     assert_eq!(c.headers(conn), [(3, 0), (4, 0)]);
@@ -320,7 +320,7 @@ fn super_digest_rotation_revokes_the_old_and_accepts_the_new_on_live_connections
         [
             (5, set("/a")),
             (6, get("/a", false)),
-            // It is who it was, and may become super by another digest.
+            // The client keeps its identity after the rotation, and can become a superuser again with the new digest.
             (7, create("/b", only(SUPER))),
             (8, get("/b", false)),
             (-4, auth("digest", "super:pw")),
@@ -342,7 +342,7 @@ fn super_digest_rotation_revokes_the_old_and_accepts_the_new_on_live_connections
     assert_eq!(c.headers(conn), expected);
 }
 
-/// Rules for names of Kerberos would make `bob` of it.
+/// Kerberos name rules would shorten this name to `bob`.
 #[test]
 fn sasl_digest_user_name_is_not_shortened_by_kerberos_rules() {
     const NAME: &str = "bob/host@REALM";

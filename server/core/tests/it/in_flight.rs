@@ -29,7 +29,7 @@ fn uncommitted_proposal_is_committed_when_its_leader_is_reelected() {
     assert_eq!(c.headers(conn), [(1, 0)]);
 }
 
-/// A quorum still has the move table of the last epoch that served.
+/// A quorum still has the table of session reconnects from the last epoch that served, so the session provably has not moved.
 #[test]
 fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     let mut s = Setup::new(3, THREE).start();
@@ -40,7 +40,7 @@ fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     s.breaks(links[0]);
     s.run(1000);
     let rejoins = |s: &mut ScriptedServer| {
-        // It has failed to lead, so it votes only when the others have not succeeded without it.
+        // The server has failed to lead, so it votes only after the others have failed to elect a leader without it.
         s.all_agree();
         s.run(1000);
         s.all_agree();
@@ -69,7 +69,7 @@ fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     assert_eq!(s.answers(client), [(1, 0)]);
 }
 
-/// Nobody else has to agree.
+/// A standalone server needs no election to start the new epoch.
 #[test]
 fn standalone_server_starts_a_new_epoch_on_zxid_counter_overflow() {
     let mut setup = Setup::new(1, THREE);
@@ -156,7 +156,7 @@ fn follower_lag_start_time_is_accurate_to_a_32nd_of_sync_limit() {
             create(&format!("/n{n}"), 0),
         );
     }
-    // The session was the first transaction.
+    // The `createSession` was the first transaction, so this acknowledges the first 70 creates.
     s.hears(links[0], Packet::Ack(z(1, 71)));
     let oldest = Mono::from_ms(71 * STEP_MS);
     let since = learner(&s, 1).waits_since.unwrap();

@@ -7,8 +7,8 @@ use zk_wire::quorum::Packet;
 use crate::cluster::Cluster;
 use crate::helpers::{create, three};
 
-/// The third leads, and the first has missed more than it keeps in memory, so that it gets a snapshot; with a client of
-/// the leader.
+/// Returns a cluster and a client of its leader, server 3. Server 1 is starting, and lags by more than the leader's
+/// in-memory history, so it needs a snapshot.
 fn far_behind() -> (Cluster, ConnId) {
     let mut c = three();
     c.kill(1);
@@ -21,7 +21,7 @@ fn far_behind() -> (Cluster, ConnId) {
     (c, conn)
 }
 
-/// Whether server 1 is about to hear that it has the whole history.
+/// Whether the next input is a NEWLEADER packet for server 1.
 fn is_new_leader(next: Option<(i64, &Input)>) -> bool {
     let Some((1, Input::LeaderPacket { packet, .. })) = next else {
         return false;
@@ -37,7 +37,7 @@ fn is_proposal(input: &Input) -> bool {
     }
 }
 
-/// The connection breaks at this moment; when the server looks for a leader again, it knows what a restart would find.
+/// Breaks the link of learner `sid` now, and checks that it enters the next election with the last zxid that is on its disk.
 #[track_caller]
 fn breaks(c: &mut Cluster, sid: i64) {
     c.link_breaks(sid);
@@ -104,8 +104,8 @@ fn proposal_sent_during_sync_may_stay_unacknowledged_beyond_sync_limit() {
     assert_eq!(c.status(1).digest, c.status(3).digest);
 }
 
-/// Apache's leaders go on while they send their state, and what is written meanwhile is in it by chance. (A digest that
-/// differs ends the test.)
+/// An Apache leader keeps committing while it sends a snapshot, so the snapshot may contain later writes.
+/// The test cluster fails on any digest mismatch.
 #[test]
 fn digests_after_a_fuzzy_snapshot_are_checked_only_from_its_end_zxid() {
     let (mut c, conn) = far_behind();
@@ -122,7 +122,7 @@ fn digests_after_a_fuzzy_snapshot_are_checked_only_from_its_end_zxid() {
         };
         assert_eq!(*zxid, begun);
         *database = state;
-        // What was written meanwhile comes behind it, and its end behind that.
+        // Move NEWLEADER behind the writes that were committed while the snapshot was sent.
         let at = waiting
             .iter()
             .position(|input| is_new_leader(Some((1, input))));

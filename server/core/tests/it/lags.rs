@@ -9,7 +9,7 @@ use crate::helpers::create;
 const OBSERVED: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n\
     server.4=d:2888:3888:observer";
 
-/// Learners that are behind in any way.
+/// Returns the learners that the leader reports as unsynced, or as lagging in transactions or in time.
 fn behind(c: &Cluster) -> Vec<LearnerStatus> {
     let learners = c.status(3).learners.into_iter();
     let is_behind =

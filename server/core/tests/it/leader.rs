@@ -21,14 +21,14 @@ pub(crate) fn sync() -> Request {
     }
 }
 
-/// The third of three leads the others.
+/// Returns server 3 as the leader of two scripted followers, and their links.
 pub(crate) fn three() -> (ScriptedServer, [LinkId; 2]) {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(1), info(2)]);
     (s, links.try_into().unwrap())
 }
 
-/// The third of three leads these followers, and has proposed that a server joins or leaves.
+/// Returns server 3 as the leader of `followers`, after it has proposed a reconfiguration with `joining` and `leaving`.
 pub(crate) fn proposes(
     followers: &[LearnerInfo],
     joining: Option<&str>,
@@ -140,14 +140,14 @@ fn learner_still_in_its_handshake_does_not_confirm_the_quorum_for_a_sync() {
     s.ack(&links);
     s.answers(client);
     s.mute.extend(links);
-    // It may have followed another leader until now.
+    // A learner that is still in its handshake may have followed another leader until now.
     let link = s.connects();
     s.hears(link, Packet::FollowerInfo(info(1)));
     s.asks(client, 1, sync());
     assert_eq!(s.answers(client), []);
 }
 
-/// What is committed, over two epochs; the next is the third.
+/// The leader's committed history, as (epoch, counter) pairs. The leader then starts epoch 3.
 const LOG: [(u32, u32); 7] = [(1, 1), (1, 2), (1, 3), (1, 4), (1, 5), (2, 1), (2, 2)];
 
 fn zxids(of: &[(u32, u32)]) -> Vec<Zxid> {
@@ -156,8 +156,8 @@ fn zxids(of: &[(u32, u32)]) -> Vec<Zxid> {
         .collect()
 }
 
-/// A learner comes whose last is `last`, while the leader has the last `in_memory` of [`LOG`] in memory, and its disk
-/// gives `on_disk` if it is asked. Checks how the learner is synchronized, and by which transactions.
+/// Checks that a learner whose log ends at `last` is synchronized by the method `how` with the transactions `by`.
+/// The leader has the last `in_memory` entries of [`LOG`] in memory, and a read of its log returns `on_disk`.
 #[track_caller]
 fn in_sync(
     in_memory: usize,
@@ -202,7 +202,7 @@ fn diff_from_the_log_falls_back_to_snap_if_a_gap_precedes_the_in_memory_history(
     let behind = &LOG[2..];
     in_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
     in_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
-    // Memory went on since the log was read: in an epoch, and to the second of the next one.
+    // The in-memory history has advanced since the log was read. This leaves a gap within an epoch, or at the start of the next.
     in_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
     in_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
     in_sync(3, (1, 2), Some(&[]), "SNAP", &[]);
@@ -211,14 +211,14 @@ fn diff_from_the_log_falls_back_to_snap_if_a_gap_precedes_the_in_memory_history(
 #[test]
 fn log_is_read_for_sync_only_if_memory_is_insufficient_and_no_snap_is_requested() {
     in_sync(3, (2, 1), None, "DIFF", &[(2, 2)]);
-    // It asks for a snapshot; and it has what nobody knows.
+    // Zxid 0 requests a snapshot. Zxid 1:9 is not in the leader's history, so that learner must truncate.
     in_sync(3, (0, 0), None, "SNAP", &[]);
     in_sync(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
     in_sync(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
     in_sync(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
 }
 
-/// Something that a follower is asked about transferring the leadership.
+/// Takes the leadership transfer packets that the leader has sent on `link`.
 fn transfers(s: &mut ScriptedServer, link: LinkId) -> Vec<TransferPacket> {
     let step = |packet| {
         if let Packet::Transfer(step) = packet {
@@ -295,7 +295,7 @@ fn the_leadership_can_be_transferred_before_anything_is_written() {
     assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
 }
 
-/// The leadership is about to go to server 2, which does not have everything.
+/// Returns a leader that has begun a leadership transfer to server 2, which has not acknowledged all proposals yet.
 fn passing_on() -> (ScriptedServer, [LinkId; 2]) {
     let (mut s, [one, two]) = three();
     s.client();
@@ -348,7 +348,7 @@ fn leadership_transfer_fails_when_over_20_000_requests_are_queued() {
     );
 }
 
-/// Where those who can follow at once are no quorum, an election is held that names the successor.
+/// If too few followers support a direct transfer, the leader starts an election and votes for its successor.
 #[test]
 fn transfer_falls_back_to_an_election_if_no_quorum_supports_direct_transfer() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
@@ -487,7 +487,7 @@ fn digest_comparison_asks_only_capable_learners_at_most_once_per_sync_limit() {
     assert_eq!(s.said_to(links[0]), ask);
 }
 
-/// It is sent nothing before that is committed, and cannot have it.
+/// An observer receives only committed transactions, so it cannot have logged the proposal that it acknowledges.
 #[test]
 fn observer_ack_does_not_count_for_the_reconfig_that_promotes_it() {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");

@@ -14,7 +14,7 @@ use crate::scripted::{
     INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, entry, info, no_change, z,
 };
 
-/// A server that learns from the third, which has begun this epoch and has not said yet how it synchronizes it.
+/// Starts a learner of server 3. It has received LEADERINFO with `epoch`, but no DIFF, TRUNC or SNAP yet.
 pub(crate) fn learns(setup: Setup, epoch: u32) -> (ScriptedServer, LinkId) {
     let mut s = setup.start();
     s.all_follow(3);
@@ -23,7 +23,7 @@ pub(crate) fn learns(setup: Setup, epoch: u32) -> (ScriptedServer, LinkId) {
     (s, link)
 }
 
-/// The connection to the third that the server asked for last is there.
+/// Completes the server's latest connection attempt, which must go to server 3.
 #[track_caller]
 fn connects(s: &mut ScriptedServer) -> LinkId {
     let (link, leader) = *s.dialed.last().unwrap();
@@ -63,7 +63,7 @@ pub(crate) fn reconfig(zxid: Zxid) -> Bytes {
     entry(zxid, body).raw
 }
 
-/// It serves with everything up to `applied`, and with the config of `version`.
+/// Checks that the server is serving, has applied everything up to `applied`, and has the committed config `version`.
 #[track_caller]
 fn has_config_of(s: &ScriptedServer, version: Zxid, applied: Zxid) {
     let status = s.peer.status();
@@ -137,7 +137,7 @@ fn reconfig_in_a_diff_switches_to_the_designated_leader_without_an_election() {
     assert_eq!(s.reported("Phase { state: Looking"), 1, "at its start");
 }
 
-/// A server whose log has more than its leader wants it to keep, and whose disk has begun to cut it.
+/// Returns a learner that has received a TRUNC, and whose disk has not completed the truncation yet.
 fn cuts() -> (ScriptedServer, LinkId) {
     let mut setup = Setup::new(1, THREE);
     setup.log = vec![z(1, 1), z(1, 2)];
@@ -155,7 +155,7 @@ fn learner_that_cannot_truncate_its_log_requests_a_snapshot() {
     s.all_follow(3);
     let link = connects(&mut s);
     says(&mut s, link, [Packet::LeaderInfo(Epoch(3))]);
-    // The leader's vote was below this server's history, so the request must not count as support.
+    // The leader's vote was below this server's history, so the snapshot request must not count as support for that leader.
     let asks = Packet::AckEpoch {
         last_zxid: Zxid::ZERO,
         current_epoch: None,
@@ -213,7 +213,7 @@ fn failed_truncation_for_a_previous_leader_does_not_abort_following_the_next() {
     assert_eq!(s.peer.status().state, ServerState::Following);
 }
 
-/// An empty disk looks like a lost one; what is written down is that it is rightly empty.
+/// An empty disk looks like lost data, so the learner persists an empty snapshot to record that the history really is empty.
 #[test]
 fn learner_with_lost_history_persists_an_empty_snapshot_before_the_current_epoch() {
     for (history_state, writes) in [(HistoryState::Lost, true), (HistoryState::Whole, false)] {
@@ -230,7 +230,7 @@ fn learner_with_lost_history_persists_an_empty_snapshot_before_the_current_epoch
     }
 }
 
-/// A follower that serves.
+/// Starts a learner, and synchronizes it with an empty leader so that it serves clients.
 pub(crate) fn serves(setup: Setup) -> (ScriptedServer, LinkId) {
     let (mut s, link) = learns(setup, 1);
     says(
@@ -287,7 +287,7 @@ fn followers_that_serve_observers_do_not_wait_for_the_vote_of_a_leader_that_died
     assert_eq!(c.leader(), Some(2));
 }
 
-/// An observer with a client whose session has begun.
+/// Returns a serving observer, its link to the leader, and a client with an established session.
 pub(crate) fn with_client(setup: Setup) -> (ScriptedServer, LinkId, zk_core::ConnId) {
     let (mut s, link) = serves(setup);
     let client = s.client();
@@ -303,7 +303,7 @@ pub(crate) fn with_client(setup: Setup) -> (ScriptedServer, LinkId, zk_core::Con
     (s, link, client)
 }
 
-/// A pending reconfiguration may need the vote of the observer before any master can serve.
+/// A pending reconfiguration may need the observer's vote before any observer master can serve.
 #[test]
 fn an_observer_that_reaches_no_master_connects_to_the_leader() {
     let mut c = Cluster::new(&format!("{THREE}\nserver.4=d:2888:3888:observer"));
@@ -356,7 +356,7 @@ fn a_link_that_closes_before_the_leaders_first_packet_is_redialed() {
     assert_ne!(second, first);
     assert!(matches!(s.said_to(second)[..], [Packet::FollowerInfo(_)]));
 
-    // A leader that has answered is lost with its link.
+    // Once the leader has answered, a broken link causes an election instead of another connection attempt.
     says(&mut s, second, [Packet::LeaderInfo(Epoch(1))]);
     s.breaks(second);
     assert_eq!(s.peer.status().state, ServerState::Looking);

@@ -62,10 +62,10 @@ fn watch_over_the_memory_limit_is_refused_and_the_session_continues() {
     assert_eq!(ask(&mut c, conn, 4, lasting), [(4, REFUSED)]);
     assert_eq!(c.status(1).watches, 2);
     assert_eq!(said(&c, "LimitReached { limit: Watches }"), 3);
-    // What is there already costs nothing more, and reads without a watch are no matter.
+    // Setting an existing watch again needs no memory, and the limit does not affect reads without a watch.
     assert_eq!(ask(&mut c, conn, 5, exists("/a", true)), [(5, -101)]);
     assert_eq!(ask(&mut c, conn, 6, exists("/c", false)), [(6, -101)]);
-    // An event makes room.
+    // A watch that fires frees its memory.
     assert_eq!(ask(&mut c, other, 2, create("/a", 0)), [(2, 0)]);
     assert_eq!(c.headers(conn), [(EVENT, 0)]);
     assert_eq!(ask(&mut c, conn, 7, exists("/c", true)), [(7, -101)]);
@@ -105,7 +105,7 @@ fn set_watches_over_the_memory_limit_closes_the_connection() {
     assert_eq!(c.status(1).watches, 2);
 }
 
-/// Creates a node with so many bytes.
+/// Returns a request that creates `/large` with `len` bytes of data.
 fn large(len: usize) -> Request {
     let create = CreateRequest {
         path: "/large".into(),
@@ -158,7 +158,7 @@ fn queued_reads_over_the_reply_limit_close_only_their_own_connection() {
         path: "/large".into(),
         watch: false,
     };
-    // One after the other they are no matter.
+    // Sent one at a time, the reads stay within the limit on queued replies.
     for xid in 1..=3 {
         assert_eq!(ask(&mut c, conn, xid, get()), [(xid, 0)]);
     }
@@ -170,7 +170,7 @@ fn queued_reads_over_the_reply_limit_close_only_their_own_connection() {
 
 #[test]
 fn queued_replies_may_reach_the_byte_limit_exactly_but_not_exceed_it() {
-    // Header, data with its length, and stat.
+    // The size of a `getData` reply: header, data length, data and `Stat`.
     const ANSWER_LEN: u64 = 16 + 4 + 700 + 68;
     for (replies_bytes, last) in [(2 * ANSWER_LEN, 4), (2 * ANSWER_LEN - 1, i32::MIN)] {
         let mut c = three(ClientLimits {
@@ -217,7 +217,7 @@ fn session_limit_refuses_new_sessions_but_admits_reconnects_and_super() {
     }
 }
 
-/// With limits around the least that has room for both.
+/// Tries each memory limit around the smallest one that fits two watches.
 #[test]
 fn watches_that_fit_the_limit_also_fit_when_restored_by_set_watches() {
     let mut c = Cluster::new("server.1=a:2888:3888");
@@ -239,7 +239,7 @@ fn watches_that_fit_the_limit_also_fit_when_restored_by_set_watches() {
         assert_eq!(came == [(-8, 0)], had_room, "{watches_bytes}");
         fitted += u64::from(had_room);
         c.kill(1);
-        // Sessions are named by the time at which their server starts.
+        // Session ids derive from the server's start time, so advance the clock to keep them unique.
         c.stall(1);
     }
     assert!(0 < fitted && fitted < TWO_WATCHES - 250, "{fitted}");

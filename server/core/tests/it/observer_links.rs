@@ -22,7 +22,7 @@ fn setup(sid: i64, observer_masters: bool) -> Setup {
     setup
 }
 
-/// An observer connects, and says what it has.
+/// Connects an observer that reports `last` as its last zxid.
 fn joins(s: &mut ScriptedServer, info: LearnerInfo, last: Zxid) -> LinkId {
     let link = s.connects();
     s.hears(link, Packet::ObserverInfo(info));
@@ -37,7 +37,7 @@ fn is_served(s: &mut ScriptedServer, info: LearnerInfo) -> LinkId {
     link
 }
 
-/// [`SESSION`] continues at this observer, and the leader agrees.
+/// Lets the observer revalidate [`SESSION`], and the leader confirm it.
 fn session_comes(s: &mut ScriptedServer, observer: LinkId, leader: LinkId) {
     let (session, timeout_ms, valid) = (SESSION, 4000, true);
     s.hears(

@@ -6,7 +6,7 @@ use crate::helpers::{create, exists};
 const OBSERVED: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n\
     server.4=d:2888:3888:observer\nserver.5=e:2888:3888:observer";
 
-/// Three voters, of whom the third leads, and two observers behind the first.
+/// Starts three voters with server 3 as the leader, and two observers that replicate from follower 1.
 fn observed() -> Cluster {
     let mut c = Cluster::new(OBSERVED);
     c.observer_masters = true;
@@ -57,7 +57,7 @@ fn stale_request_through_a_sessions_previous_observer_is_not_executed() {
     c.send(5, new, 1, exists("/late", false));
     c.send(5, new, 2, create("/a", 0));
     assert_eq!(c.headers(new), [(1, -101), (2, 0)]);
-    // Back again: now it is the other one through which nothing comes.
+    // The session moves back to server 4, so now the writes through server 5 must have no effect.
     let (back, _) = c.connect(4, Some(&session));
     c.send(5, new, 3, create("/later", 0));
     c.send(4, back, 1, exists("/later", false));

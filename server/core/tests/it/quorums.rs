@@ -295,7 +295,7 @@ fn follower_joining_during_a_reconfig_gets_the_proposed_config_in_newleader() {
     assert!(String::from_utf8_lossy(&config.unwrap()).contains("server.4="));
 }
 
-/// Servers 2 and 4 may have committed by the proposed members what this leader does not have.
+/// Servers 2 and 4 are a quorum of the proposed config, and may have committed transactions that this leader lacks.
 #[test]
 fn joining_voter_with_a_newer_history_does_not_count_toward_the_epoch_quorum() {
     let lines = |sids: [i64; 3]| {

@@ -6,7 +6,7 @@ use zk_wire::client::{ReadOp, Request};
 use crate::cluster::{ClientEvent, Cluster};
 use crate::helpers::{THREE, create, exists};
 
-/// Three members that elected the third, and serve reads alone.
+/// Starts three members with read-only mode enabled, and server 3 as the leader.
 fn three() -> Cluster {
     let mut c = Cluster::new(THREE);
     c.hold.waits_if_isolated = true;
@@ -60,7 +60,7 @@ fn read_only_capable_client_keeps_its_session_into_and_out_of_read_only_mode() {
         (3, create("/b", 0), REFUSED),
         (4, create("/lock", 1), REFUSED),
         (5, Request::Multi(Vec::new()), REFUSED),
-        // Nobody hears of it, and the session lives on.
+        // A read-only server cannot commit the close, so the session stays open.
         (6, Request::CloseSession, REFUSED),
     ] {
         c.send(1, conn, xid, request);

@@ -13,7 +13,7 @@ use crate::helpers::{answer, create, create_with, exists, three};
 const U: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
 const HIDDEN: &str = "u:x";
 
-/// Creates nodes, each with the flags of its mode.
+/// Creates a node for each pair of path and create flags.
 fn make(c: &mut Cluster, conn: ConnId, nodes: &[(&str, i32)]) {
     for (path, flags) in nodes {
         c.send(1, conn, 1, create(path, *flags));
@@ -39,7 +39,7 @@ fn get_children_lists_children_and_get_all_children_number_counts_descendants() 
         let names = names.into_iter().map(str::to_owned);
         assert_eq!(found, Response::Children(names.collect()));
     }
-    // The nodes of the server are three more, and the root has a second name below the first.
+    // The root also counts the three nodes of `/zookeeper`. As in Apache, the path "" counts "/" as one more descendant.
     for (path, total) in [("/a", 3), ("/a/b", 1), ("/ab", 0), ("/", 8), ("", 9)] {
         let request = Request::GetAllChildrenNumber { path: path.into() };
         assert_eq!(ask(&mut c, conn, request), Response::Total(total), "{path}");

@@ -41,7 +41,7 @@ pub(crate) fn replace(members: &str) -> Request {
     })
 }
 
-/// Three members that elected the third; clients may do everything.
+/// Starts three members with ACL checks disabled, and server 3 as the leader.
 fn three() -> Cluster {
     let mut c = Cluster::new(&lines(&[1, 2, 3]));
     c.auth.skip_acl = true;
@@ -59,7 +59,7 @@ pub(crate) fn config(c: &Cluster, sid: i64) -> Membership {
     configs.committed
 }
 
-/// Asks `sid` and gives the code of the answer.
+/// Sends one request over a new connection to server `sid`, and returns the error code of the reply.
 pub(crate) fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     let (conn, welcome) = c.connect(sid, None);
     assert_ne!(Some(welcome.session), Some(NO_SESSION));
@@ -90,7 +90,7 @@ fn new_server_syncs_as_a_non_voting_follower_and_votes_after_reconfig() {
     }
     c.run(3000);
     assert_eq!(c.leader(), Some(3), "nobody loses a leader that stays");
-    // Two of four are no quorum, three are.
+    // With four voters, a quorum needs three.
     c.kill(1);
     c.kill(2);
     c.run(10_000);
@@ -113,13 +113,14 @@ fn leader_removed_by_reconfig_hands_over_without_an_election_and_becomes_a_non_v
     assert_eq!(c.leader(), Some(1));
     assert_eq!(c.status(3).state, ServerState::Following);
     assert_eq!((members(&c, 3), members(&c, 1)), (vec![1, 2], vec![1, 2]));
-    // Its acknowledgements count for nothing now.
+    // The removed server 3 no longer counts towards the quorum.
     c.kill(2);
     c.run(5000);
     assert_eq!(c.leader(), None);
 }
 
-/// The third is removed, and has just said so; a client of the second, and the one that asked.
+/// Runs until leader 3 has sent the commit of its own removal. Returns the cluster, a client of server 2, and the
+/// connection that requested the removal.
 fn removed_just_now() -> (Cluster, (ConnId, ConnectResponse), ConnId) {
     let mut c = three();
     let client = c.connect(2, None);
@@ -227,7 +228,7 @@ fn promoted_observer_changes_role_only_after_in_flight_writes_complete() {
     let (admin, _) = c.connect(1, None);
     let promotes = (1, change(Some(ADDED), None, -1));
     c.send_until(1, admin, promotes, "3 says COMMITANDACTIVATE");
-    // Two of four are no quorum: the write waits for the first.
+    // Two of four voters are no quorum, so the write waits for server 1.
     c.pause(1);
     c.send(4, conn, 1, create("/a", 0));
     c.run(500);
@@ -242,7 +243,7 @@ fn promoted_observer_changes_role_only_after_in_flight_writes_complete() {
 #[test]
 fn reconfig_applies_port_and_weight_changes_and_a_new_quorum_port_moves_leadership() {
     let mut c = three();
-    // A client port changes nobody's role.
+    // Changing a client port changes no server's role.
     let moved = line(2).replace("2181", "2182");
     assert_eq!(ask(&mut c, 2, change(Some(&moved), None, 0)), 0);
     assert_eq!(
@@ -251,7 +252,7 @@ fn reconfig_applies_port_and_weight_changes_and_a_new_quorum_port_moves_leadersh
     );
     let version = config(&c, 1).version;
     assert_eq!(ask(&mut c, 2, change(Some(&moved), None, 0)), -103);
-    // The leader's quorum port does.
+    // Changing the leader's quorum port moves the leadership.
     let moved = line(3).replace("2888", "2889");
     assert_eq!(ask(&mut c, 2, change(Some(&moved), None, version)), 0);
     c.run(3000);
@@ -350,7 +351,7 @@ fn server_that_was_down_during_a_reconfig_learns_the_new_config_on_restart() {
     assert_eq!(c.status(1).leader, Some(Sid(3)));
 }
 
-/// Moves the client port of server 2.
+/// Returns a reconfiguration request that changes the client port of server 2.
 fn moves() -> (i32, Request) {
     let moved = line(2).replace("2181", "2182");
     (1, change(Some(&moved), None, -1))
@@ -381,7 +382,7 @@ fn follower_syncing_during_a_reconfig_activates_the_config_only_on_commit() {
     let says = |c: &Cluster, what: &str| c.trace[before..].iter().any(|line| line == what);
     c.boot(1);
     c.run_until(|c| says(c, "1 is Following, discovery, leader 3"));
-    // The change waits for a second acknowledgement.
+    // Pause server 2, so that the reconfiguration stays uncommitted while server 1 synchronizes.
     c.pause(2);
     c.send_until(3, admin, moves(), "3 says PROPOSAL");
     c.run_until(|c| says(c, "1 is Following, broadcast, leader 3"));
@@ -460,7 +461,7 @@ fn reconfig_truncated_from_the_log_is_no_longer_the_pending_config() {
     assert_eq!(proposed(&c), None);
 }
 
-/// Server 4 would elect itself in every round, and server 1, whose vote it needs, has never heard of it.
+/// Server 4 would vote for itself in every round, but it needs the vote of server 1, which has never seen a config with it.
 #[test]
 fn leader_is_elected_after_a_crash_mid_reconfig_although_a_new_server_lists_itself_as_a_voter() {
     let mut c = three();
@@ -485,7 +486,7 @@ fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
         c.join(sid, &lines(&[1, 2, 3, sid]));
     }
     c.run(5000);
-    // Only the two joining servers log the change. Of its voters they find one that has a leader, which is no quorum.
+    // Only the two joining servers log the change. Just one other voter of that config then reports a leader, which is no quorum.
     let disks = [1, 2, 3].map(|sid| (sid, c.disk(sid)));
     c.pause(1);
     c.pause(2);

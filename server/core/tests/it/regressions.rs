@@ -12,7 +12,7 @@ use crate::helpers::{THREE, create, exists, three, write};
 /// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
 
-/// Whether a learner is about to hear of a new epoch.
+/// Whether the next input is a LEADERINFO packet with `epoch`.
 fn announces(c: &Cluster, epoch: u32) -> bool {
     let Some((_, Input::LeaderPacket { packet, .. })) = c.next() else {
         return false;
@@ -20,8 +20,8 @@ fn announces(c: &Cluster, epoch: u32) -> bool {
     matches!(packet, Packet::LeaderInfo(new) if new.0 == epoch)
 }
 
-/// The last but one of `voters` tries to lead twice. Each time the power fails when its promise is on its disk and
-/// nobody has heard of it, and then the others establish a lower epoch without it.
+/// The second highest of `voters` tries to lead twice. Each time, the power fails after it has stored its new
+/// `acceptedEpoch` and before any learner has received it. The other servers then establish a lower epoch without it.
 #[track_caller]
 fn a_promise_of_one(voters: i64) {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
@@ -80,7 +80,7 @@ fn voter_of_five_that_accepted_an_unestablished_epoch_rejoins_the_quorum() {
     a_promise_of_one(5);
 }
 
-/// Whether server 3 is about to hear from `from` that it leads.
+/// Whether the next input tells server 3 that server `from` follows it.
 fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
     let Some((
         3,
@@ -96,8 +96,8 @@ fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
         == (Sid(from), ServerState::Following, Some(Sid(3)))
 }
 
-/// Servers 2 and 3 have `/a`, and 1 has nothing yet. All elect 3, whose disk is lost at that moment; it is back while
-/// the others still look for it, and then 2 is gone, too.
+/// Servers 2 and 3 have `/a`, and server 1 is empty. Server 3 is elected and loses its disk at that moment. It restarts
+/// while the others still try to connect to it, and then server 2 fails.
 fn elected_and_emptied() -> Cluster {
     let mut c = Cluster::new(THREE);
     c.autocreate = false;

@@ -12,7 +12,7 @@ use crate::helpers::{create, exists, three};
 /// The sentinel with which `Cluster::headers` represents a closed connection.
 const CLOSED: (i32, i32) = (i32::MIN, 0);
 
-/// What a client of server 1 hears of a node.
+/// Returns the error code of an `exists` request for `path` on server 1.
 fn look(c: &mut Cluster, path: &str) -> i32 {
     let (conn, _) = c.connect(1, None);
     c.send(1, conn, 1, exists(path, false));
@@ -33,7 +33,7 @@ fn requests_after_close_session_are_not_executed() {
 
 #[test]
 fn create_session_sent_as_a_request_fails_without_a_txn() {
-    // Number 1, createSession, a time-out of six seconds.
+    // Xid 1, the opcode of `createSession`, and a timeout of six seconds.
     const FRAME: &[u8] = b"\0\0\0\x01\xff\xff\xff\xf6\0\0\x17\x70";
     let mut c = three();
     for sid in [1, 3] {
@@ -46,7 +46,7 @@ fn create_session_sent_as_a_request_fails_without_a_txn() {
     }
 }
 
-/// One that there is not, and that by which the container manager deletes containers.
+/// Sends an opcode that does not exist, and the internal opcode `deleteContainer`.
 #[test]
 fn unknown_or_internal_opcode_fails_in_order_and_closes_the_connection() {
     const NONE: &[u8] = b"\0\0\0\x02\0\0\0\x0a";
@@ -64,7 +64,7 @@ fn unknown_or_internal_opcode_fails_in_order_and_closes_the_connection() {
     }
 }
 
-/// Apache decodes some requests only when they have their place among the writes.
+/// Apache decodes some requests only after it has assigned their zxid.
 #[test]
 fn write_with_a_null_path_consumes_a_zxid_and_other_malformed_requests_do_not() {
     const PATH: &[u8] = b"\0\0\0\x02/a";

@@ -17,7 +17,7 @@ fn fourth() -> Setup {
     Setup::new(4, &format!("{THREE}\n{OBSERVER}"))
 }
 
-/// A reconfiguration to the three voters and these lines.
+/// Returns an INFORMANDACTIVATE packet for a config with the three voters and the additional `lines`.
 fn activate(zxid: Zxid, lines: &str, leader: i64) -> Packet {
     let mut next = Membership::parse(&format!("{THREE}\n{lines}")).unwrap();
     next.version = zxid.to_wire();
@@ -31,7 +31,7 @@ fn activate(zxid: Zxid, lines: &str, leader: i64) -> Packet {
     Packet::InformAndActivate { zxid, leader, txn }
 }
 
-/// The server that it dialed last synchronizes it in this epoch.
+/// Completes the server's latest connection attempt, and synchronizes the server in `epoch`.
 fn synchronized(s: &mut ScriptedServer, epoch: u32) -> LinkId {
     let (link, _) = *s.dialed.last().unwrap();
     s.give(Input::LeaderConnected { link });
@@ -63,7 +63,7 @@ fn only_the_first_role_change_waits_for_in_flight_writes_and_only_if_clients_may
     }
 }
 
-/// Without a seal, the old leader may have served longer, and the client may have moved.
+/// Without an `EpochSealed` packet, the old leader may have kept serving, and the session may have moved to another server.
 #[test]
 fn client_resumes_under_a_leader_without_session_move_tracking_only_if_the_old_epoch_ended_cleanly()
 {

@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use player::Player;
 
-/// The text with the answers of the servers in place of its own.
+/// Runs the scenario script `text`, and returns it with the recorded output replaced by the actual output.
 fn play(text: &str) -> String {
     let mut player = None;
     let mut played = Vec::new();

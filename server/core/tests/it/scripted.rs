@@ -28,7 +28,7 @@ pub(crate) fn z(epoch: u32, counter: u32) -> Zxid {
     Zxid::new(Epoch(epoch), counter)
 }
 
-/// A transaction; one that changes nothing has an error as its body.
+/// Builds a log entry with the given zxid and body.
 pub(crate) fn entry(zxid: Zxid, body: TxnBody) -> LogEntry {
     let header = TxnHeader {
         session: SessionId(1),
@@ -51,7 +51,7 @@ pub(crate) fn no_change(zxid: Zxid) -> LogEntry {
     entry(zxid, TxnBody::Error { code: -1 })
 }
 
-/// How the process `id` of this release introduces itself.
+/// Returns the handshake of a learner of the current release, with `id` as its process instance id.
 pub(crate) fn process(sid: i64, id: u64) -> LearnerInfo {
     let current_epoch = Some(Epoch(0));
     LearnerInfo {
@@ -65,7 +65,7 @@ pub(crate) fn process(sid: i64, id: u64) -> LearnerInfo {
     }
 }
 
-/// How a follower of a release without session packets introduces itself.
+/// Returns the handshake of a follower whose release supports leadership transfers but no session packets.
 pub(crate) fn info(sid: i64) -> LearnerInfo {
     LearnerInfo {
         accepted_epoch: Epoch(0),
@@ -83,7 +83,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
     }
 }
 
-/// One that does not know how the leadership is transferred.
+/// Returns the handshake of a follower whose release does not support leadership transfers.
 pub(crate) fn older(sid: i64) -> LearnerInfo {
     LearnerInfo {
         supports_transfer: false,
@@ -181,12 +181,12 @@ pub(crate) struct ScriptedServer {
 }
 
 impl ScriptedServer {
-    /// The server hears this, and what answers itself.
+    /// Passes `input` to the server, followed by the automatic disk completions and ping replies that it causes.
     pub(crate) fn give(&mut self, input: Input) {
         self.give_at_once([input]);
     }
 
-    /// The same for inputs that share a flush of the disk.
+    /// Like [`Self::give`], for several inputs that share one disk flush.
     pub(crate) fn give_at_once(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let mut out = Outputs::new();
         for input in inputs {
@@ -198,7 +198,7 @@ impl ScriptedServer {
         self.carry_out(out);
     }
 
-    /// The same; gives what it said to other servers before its disk had done anything.
+    /// Passes `input` to the server, and returns the packets that it sends before any disk operation has completed.
     pub(crate) fn said_at_once(&mut self, input: Input) -> Vec<Packet> {
         let mut out = Outputs::new();
         self.peer.handle(at(self.now_ms), input, &mut out);
@@ -258,7 +258,7 @@ impl ScriptedServer {
         self.write();
     }
 
-    /// The disk goes on until it is asked for something that the test answers.
+    /// Completes the pending disk operations up to the first log read or truncation, which the test must complete explicitly.
     fn write(&mut self) {
         let waits = |(_, op): &(DiskSeq, DiskOp)| {
             matches!(op, DiskOp::ReadLog { .. } | DiskOp::Truncate { .. })
@@ -272,18 +272,18 @@ impl ScriptedServer {
         }
     }
 
-    /// What the disk waits for the test with.
+    /// Returns the disk operation that waits for the test to complete it.
     pub(crate) fn asked_of_disk(&self) -> Option<&DiskOp> {
         self.disk.front().map(|(_, op)| op)
     }
 
-    /// Answers that.
+    /// Completes the oldest pending disk operation with the input that `answer` builds.
     pub(crate) fn disk_answers(&mut self, answer: impl FnOnce(DiskSeq) -> Input) {
         let (seq, _) = self.disk.pop_front().unwrap();
         self.give(answer(seq));
     }
 
-    /// Lets time pass, and tells the server when it wants to know.
+    /// Advances virtual time by `ms`, and ticks the server at each of its deadlines.
     #[track_caller]
     pub(crate) fn run(&mut self, ms: u64) {
         let end = self.now_ms + ms;
@@ -300,7 +300,7 @@ impl ScriptedServer {
         panic!("it wants to know the time for ever");
     }
 
-    /// What it said over a connection since the test asked last, but for pings.
+    /// Takes the packets that the server has sent on `link` since the last call, without pings.
     pub(crate) fn said_to(&mut self, link: LinkId) -> Vec<Packet> {
         let said = self.said.extract_if(.., |(to, _)| *to == link);
         let said = said.map(|(_, packet)| packet);
@@ -308,25 +308,25 @@ impl ScriptedServer {
             .collect()
     }
 
-    /// How often it pinged since the test asked last for what it said.
+    /// Returns the number of pings that the server has sent on `link` since the last call of [`Self::said_to`].
     pub(crate) fn pings(&self, link: LinkId) -> usize {
         let pings =
             |(to, packet): &&(LinkId, Packet)| *to == link && matches!(packet, Packet::Ping { .. });
         self.said.iter().filter(pings).count()
     }
 
-    /// Whether it has closed the connection.
+    /// Whether the server has closed `link`.
     pub(crate) fn has_closed(&self, link: LinkId) -> bool {
         self.closed.iter().any(|(closed, _)| *closed == link)
     }
 
-    /// How often something was reported whose text begins so.
+    /// Returns the number of emitted events whose `Debug` text starts with `what`.
     pub(crate) fn reported(&self, what: &str) -> usize {
         let events = self.events.iter().map(|event| format!("{event:?}"));
         events.filter(|event| event.starts_with(what)).count()
     }
 
-    /// Another server votes or says whom it has.
+    /// Delivers an election notification from server `from`.
     pub(crate) fn votes(&mut self, from: Sid, state: ServerState, vote: WireVote, round: Round) {
         let notification = Notification {
             sender: None,
@@ -344,7 +344,7 @@ impl ScriptedServer {
         last.cloned().unwrap()
     }
 
-    /// The other voters agree with the last vote of this server.
+    /// Makes all other voters repeat the last vote of this server.
     pub(crate) fn all_agree(&mut self) {
         let last = self.last_vote();
         for from in self.others.clone() {
@@ -352,7 +352,7 @@ impl ScriptedServer {
         }
     }
 
-    /// The others follow `leader`, in the first round of their election.
+    /// Makes all other voters report, in election round 1, that `leader` is their leader.
     pub(crate) fn all_follow(&mut self, leader: i64) {
         let leader = Sid(leader);
         let vote = WireVote {
@@ -371,7 +371,7 @@ impl ScriptedServer {
         }
     }
 
-    /// Somebody connects to the port for learners.
+    /// Opens a learner's connection to the server's quorum port.
     pub(crate) fn connects(&mut self) -> LinkId {
         let link = LinkId(self.next_link);
         self.next_link += 2;
@@ -379,18 +379,17 @@ impl ScriptedServer {
         link
     }
 
-    /// A learner says something.
+    /// Delivers a packet from the learner on `link`.
     pub(crate) fn hears(&mut self, link: LinkId, packet: Packet) {
         self.give(Input::LearnerPacket { link, packet });
     }
 
-    /// The connection of a learner ends.
+    /// Tells the server that `link` was closed.
     pub(crate) fn breaks(&mut self, link: LinkId) {
         self.give(Input::LinkClosed { link });
     }
 
-    /// Followers come together, each with everything up to `last`, and are about to acknowledge that they have the
-    /// history.
+    /// Connects followers whose logs end at `last`, and runs their handshakes until they have to acknowledge NEWLEADER.
     pub(crate) fn joined(&mut self, learners: &[LearnerInfo], last: Zxid) -> Vec<LinkId> {
         let joined = |info: &LearnerInfo| {
             let link = self.connects();
@@ -404,7 +403,7 @@ impl ScriptedServer {
         links
     }
 
-    /// A learner that knows the epoch tells what it has.
+    /// Delivers a learner's ACKEPOCH, which reports `last_zxid` as the end of its log.
     pub(crate) fn has(&mut self, link: LinkId, last_zxid: Zxid) {
         let current_epoch = Some(last_zxid.epoch());
         let packet = Packet::AckEpoch {
@@ -414,7 +413,7 @@ impl ScriptedServer {
         self.hears(link, packet);
     }
 
-    /// Learners have the history.
+    /// Makes the learners on `links` acknowledge NEWLEADER and UPTODATE.
     pub(crate) fn serve(&mut self, links: &[LinkId]) {
         let begin = Zxid::new(self.peer.status().epoch, 0);
         for _ in ["NEWLEADER", "UPTODATE"] {
@@ -424,7 +423,7 @@ impl ScriptedServer {
         }
     }
 
-    /// Elected by all, it leads these followers.
+    /// Elects this server and synchronizes `followers`, so that it serves as their leader. Returns their links.
     pub(crate) fn leads(&mut self, followers: &[LearnerInfo]) -> Vec<LinkId> {
         self.all_agree();
         let last = self.peer.status().zxid_logged;
@@ -434,7 +433,7 @@ impl ScriptedServer {
         links
     }
 
-    /// Learners have all that was proposed to them.
+    /// Makes the learners on `links` acknowledge the last proposal that they were sent.
     pub(crate) fn ack(&mut self, links: &[LinkId]) {
         for link in links {
             if let Some(zxid) = self.proposed.get(link).copied() {
@@ -443,7 +442,7 @@ impl ScriptedServer {
         }
     }
 
-    /// A client connects to this server; its session begins when that is committed.
+    /// Connects a client. Its session is established only once the `createSession` is committed.
     pub(crate) fn client(&mut self) -> ConnId {
         self.client_as(Vec::new())
     }
@@ -473,7 +472,7 @@ impl ScriptedServer {
         self.give(Input::ClientFrame { conn, frame });
     }
 
-    /// Numbers and errors of the answers of a client since the test asked last, but for its welcome.
+    /// Takes the replies that a client has received, without the connect response. Returns the xid and error code of each.
     pub(crate) fn answers(&mut self, conn: ConnId) -> Vec<(i32, i32)> {
         let frames = self.frames.remove(&conn).unwrap_or_default();
         let headers = frames

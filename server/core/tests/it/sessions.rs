@@ -71,7 +71,7 @@ const UPGRADING: SessionModes = SessionModes {
     ..LOCAL
 };
 
-/// The counter of the last transaction.
+/// Returns the counter part of the last zxid that server 3 has applied.
 fn counter(c: &Cluster) -> u64 {
     c.status(3).zxid_applied.as_u64() & 0xffff_ffff
 }
@@ -300,7 +300,7 @@ fn old_connection_of_a_moved_session_can_still_read_on_a_follower_but_not_on_the
     }
 }
 
-/// Its end is committed, and the server that its client writes through has not heard of that.
+/// The session's close is committed, but the server that receives the write has not learned of that yet.
 #[test]
 fn write_after_a_global_sessions_close_is_not_accepted_as_a_local_session_write() {
     let mut c = four(UPGRADING);
@@ -319,7 +319,7 @@ fn write_after_a_global_sessions_close_is_not_accepted_as_a_local_session_write(
     assert_eq!(c.headers(conn), [(1, -101)]);
 }
 
-/// The wall clock of these servers shows 1,000,000 ms when they start, and every other one 0.
+/// The test cluster's wall clock starts at 1,000,000 ms, and its monotonic clock at 0.
 #[test]
 fn session_ids_are_seeded_from_the_wall_clock_at_startup() {
     let mut c = four(SessionModes::default());

@@ -14,7 +14,7 @@ const LOST: ClientEvent = ClientEvent::Closed("this server lost its leader");
 pub(crate) const MOVED: ClientEvent =
     ClientEvent::Closed("its session may have moved to another server during the leader change");
 
-/// Three members that elected the third, and a client of each. `quorate.hold.timeMaxMs` is set.
+/// Starts three members with `quorate.hold.timeMaxMs` set and server 3 as the leader, and connects a client to each.
 fn three() -> (Cluster, [ConnId; 3]) {
     let mut c = Cluster::new(THREE);
     c.hold.waits_if_isolated = true;
@@ -47,7 +47,7 @@ fn reconnect_to_a_closed_session_is_refused_only_after_a_quorum_confirms_the_lea
 
 #[test]
 fn write_that_never_reached_the_dead_leader_is_resubmitted_to_the_next() {
-    // The second leads then.
+    // Server 2 will be the next leader, so this covers a client of a follower and a client of the new leader.
     for sid in [1, 2] {
         let (mut c, _) = three();
         let (conn, _) = c.connect(sid, None);
@@ -158,7 +158,7 @@ fn leader_loss_closes_connections_but_keeps_sessions_if_waiting_for_a_leader_is_
     assert_eq!(c.connect(1, Some(&session)).1.session, session.session);
 }
 
-/// Server 1 loses the connection to its leader, and nothing reaches it until it is resumed.
+/// Breaks the link from server 1 to its leader, and pauses server 1 as soon as it has started an election.
 pub(crate) fn part(c: &mut Cluster) {
     let before = c.trace.len();
     c.link_breaks(1);
@@ -201,7 +201,7 @@ fn connection_awaiting_a_leader_is_closed_without_executing_its_requests_if_its_
 #[test]
 fn connection_with_watches_awaiting_a_leader_is_closed_after_a_snap_sync() {
     let mut c = crate::helpers::three();
-    // The second begins with a snapshot, so that its log does not tell the first what happened.
+    // Make server 2 catch up by a snapshot, so that it cannot send server 1 a DIFF later.
     c.kill(2);
     let [watches, writes] = [1, 3].map(|sid| c.connect(sid, None).0);
     let write = |c: &mut Cluster, name: &str| {
@@ -224,7 +224,7 @@ fn connection_with_watches_awaiting_a_leader_is_closed_after_a_snap_sync() {
     assert_eq!(c.take(watches), [UNKNOWABLE]);
 }
 
-/// Leaders that do not take part in leadership transfers, as Apache's, do not say whose session left.
+/// A leader without leadership transfers, such as an Apache server, does not report which sessions have moved.
 #[test]
 fn old_connection_of_a_moved_session_is_not_kept_open_on_leader_loss() {
     for is_notified in [true, false] {
@@ -285,7 +285,7 @@ fn client_that_reconnected_with_a_write_in_flight_stays_connected_across_the_ele
     assert_eq!(c.headers(second), [(1, 0)]);
 }
 
-/// The session is known to a quorum only when its leader should have heard of one again.
+/// The `createSession` reaches a quorum only after the leader's quorum check has become overdue.
 #[test]
 fn requests_pipelined_after_the_connect_request_wait_for_the_next_leader() {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
@@ -302,7 +302,7 @@ fn requests_pipelined_after_the_connect_request_wait_for_the_next_leader() {
         conn,
         [(1, Request::Sync { path }), (2, exists("/a", false))],
     );
-    // Whom the leader asks whether they still follow does not answer.
+    // Pause server 1, so that no quorum answers when the leader checks that it still has followers.
     c.pause(1);
     c.stall(3000);
     c.resume(2, |_| {});
@@ -344,7 +344,7 @@ fn write_truncated_from_the_old_leader_is_executed_once_and_clients_stay_connect
     let looks = c.connect(3, None).0;
     c.kill(1);
     c.kill(2);
-    // Alone, the leader goes on for a while, and what it logs is cut in the end.
+    // The leader logs this write without a quorum, and has to truncate it later.
     c.send(3, writes, 1, create("/once-", 2));
     assert_eq!(c.take(writes), []);
     c.cut_off(3);
@@ -423,7 +423,7 @@ fn pipelined_writes_all_succeed_in_order_across_several_epoch_rollovers() {
     assert!(c.status(1).epoch.0 > 3);
 }
 
-/// Three members whose epochs end after so many zxids.
+/// Starts three members that roll over to a new epoch after `zxids` transactions.
 fn with_epochs_of(zxids: u32) -> Cluster {
     let mut c = Cluster::new(THREE);
     c.roll_over_at = zxids;
@@ -434,7 +434,7 @@ fn with_epochs_of(zxids: u32) -> Cluster {
     c
 }
 
-/// One acknowledgement commits the session and ends the epoch.
+/// The same acknowledgement commits the `createSession` and exhausts the epoch.
 #[test]
 fn request_pipelined_after_connect_survives_a_rollover_caused_by_create_session() {
     let mut c = with_epochs_of(2);

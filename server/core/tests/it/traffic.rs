@@ -6,7 +6,7 @@ use zk_wire::client::{ReadOp, Request};
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, exists};
 
-/// What was said since this was asked last.
+/// Takes the traffic events since the last call, and returns them sorted.
 fn said(c: &mut Cluster) -> Vec<String> {
     let mut all = std::mem::take(&mut c.traffic);
     all.sort();

@@ -1,4 +1,4 @@
-//! Tests voters that have forgotten a promise, and empty voters after a change of the static member list.
+//! Tests voters that have lost their `acceptedEpoch`, and empty voters after a change of the static member list.
 
 use zk_core::{Blocker, Input};
 use zk_wire::Sid;
@@ -8,7 +8,7 @@ use zk_wire::quorum::Packet;
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, has, start, three, write};
 
-/// Takes the next notification of `from` to server 2 out of the network, in which it stays for long.
+/// Withholds the next election notification from server `from` to server 2, so that the test can deliver it much later.
 fn delay_vote(c: &mut Cluster, from: i64) -> (Sid, Input) {
     c.run_until(|c| {
         matches!(c.next(), Some((2, Input::Notification { from: sender, .. })) if sender.0 == from)

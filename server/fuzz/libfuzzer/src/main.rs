@@ -21,8 +21,8 @@ static TARGET: LazyLock<&Target> = LazyLock::new(|| {
     target
 });
 
-/// Writes the target's seeds and ends, when that is all that was asked for. Before the search is set
-/// up: libFuzzer takes the end of the process for a finding later on.
+/// If `QUORATE_FUZZ_SEEDS` is set, writes the target's seeds to that directory and exits. This must run before libFuzzer
+/// is initialized, because it would report the exit as a crash.
 fn write_seeds() {
     let Ok(dir) = std::env::var("QUORATE_FUZZ_SEEDS") else {
         return;

@@ -241,7 +241,7 @@ const ANSWERED: [OpCode; 16] = [
     OpCode::SetAcl,
 ];
 
-/// First byte of a character above U+FFFF, at the least.
+/// The smallest first byte of a four-byte UTF-8 sequence, which encodes a character above U+FFFF.
 const FOUR_BYTES: u8 = 0xf0;
 
 fn reply(data: &[u8]) {
@@ -264,8 +264,8 @@ fn reply(data: &[u8]) {
                 let header_again = ReplyHeader::decode(&mut again);
                 assert!(header_again.is_ok(), "a header that was written is read");
                 let once = Response::decode(*op, &mut again);
-                // Java spells what is above U+FFFF in a way that it does not read itself: such text
-                // changes when it is passed on, and only then.
+                // Java writes characters above U+FFFF in an encoding that it does not read back, so
+                // only such text may change in a round trip.
                 if frame.iter().all(|byte| *byte < FOUR_BYTES) {
                     assert_eq!(once, Ok(response));
                 } else {

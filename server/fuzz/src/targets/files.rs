@@ -52,8 +52,7 @@ pub(crate) const SNAPSHOT_FILE: Target = Target {
 
 fn txn(data: &[u8]) {
     if let Ok(txn) = Txn::decode(Bytes::copy_from_slice(data)) {
-        // Twelve bytes behind the header of a closeSession are a digest, whatever else they could be:
-        // here two ephemerals without a name.
+        // A `closeSession` body of twelve bytes is always decoded as a digest, so a list of two empty paths cannot round-trip.
         if let (TxnBody::CloseSession { paths: Some(paths) }, None) = (&txn.body, &txn.digest)
             && paths.len() == 2
             && paths.iter().all(String::is_empty)
@@ -113,7 +112,7 @@ fn open(dir: &DataDir) -> Option<Storage<StdFs>> {
     Storage::open(StdFs, config).ok()
 }
 
-/// Recovers a directory that holds these files.
+/// Runs recovery on a data directory that holds these files.
 fn recover(files: &[(&str, &[u8])]) {
     let dir = DataDir::with(files);
     if let Some(mut storage) = open(&dir) {
@@ -183,7 +182,7 @@ fn snapshot_body(data: &[u8]) {
     }
 }
 
-/// The bytes of the first file that a good directory has with this prefix.
+/// Writes a valid data directory, and returns the contents of its files whose names start with `prefix`.
 fn made(prefix: &str) -> Vec<Vec<u8>> {
     let dir = DataDir::with(&[]);
     let Some(mut storage) = open(&dir) else {

@@ -51,7 +51,7 @@ fn keytab(data: &[u8]) {
     }
 }
 
-/// Takes a first token, as the service that the ticket is for.
+/// Accepts a client's first GSSAPI token as the fixture's service.
 fn begin(made_up: &KerberosFixture, token: &[u8]) -> Result<(Accepted, Vec<u8>), KerberosError> {
     let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
     let service = Service {
@@ -106,7 +106,7 @@ fn answers(data: &[u8]) {
     }
 }
 
-/// Does something with a question to the KDC.
+/// Builds a ticket request to the KDC, and passes it to `act`.
 fn asked<T>(made_up: &KerberosFixture, act: impl FnOnce(&TicketRequest) -> T) -> T {
     let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
     let own = &made_up.service;

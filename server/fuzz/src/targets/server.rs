@@ -74,7 +74,7 @@ impl StandaloneServer {
         alone
     }
 
-    /// Gives an input and carries out what the disk is asked for; false when the client was cut off.
+    /// Passes an input to the server and completes its disk operations. Returns false if the server has closed the connection.
     fn give(&mut self, input: Input) -> bool {
         self.now_ms += 1;
         let mut out = Outputs::new();
@@ -206,7 +206,7 @@ fn plain_config() -> PeerConfig {
         early_commit: true,
         like_apache: false,
         hold: zk_core::HoldSettings::default(),
-        // Little, so that it is reached.
+        // Use a small limit on watches, so that fuzz inputs reach it.
         limits: zk_core::config::ClientLimits {
             watches_bytes: 2000,
             ..zk_core::config::ClientLimits::default()

@@ -120,7 +120,7 @@ fn authenticator_with_other_name_or_realm_than_ticket_is_rejected() {
     }
 }
 
-/// Each bit of a login, and each length: an error, whatever it is, and never a name.
+/// Flips each bit of a login token, and truncates the token at each length.
 #[test]
 fn corrupt_tokens_never_authenticate_another_client() {
     let server = Server::new(Enctype::Aes256Sha1);
@@ -130,7 +130,7 @@ fn corrupt_tokens_never_authenticate_another_client() {
         for bit in 0..8 {
             let mut damaged = token.clone();
             damaged[at] ^= 1 << bit;
-            // Some bits say nothing that is looked at: whom the ticket is for, options.
+            // Some bits are not checked, such as the ticket's service name and the options, so the login may still succeed.
             if let Ok((accepted, _)) = server.accept(&damaged, NOW) {
                 assert_eq!(accepted.client, name("bob@R"), "{at} {bit}");
             }
@@ -156,7 +156,7 @@ fn corrupt_tokens_never_authenticate_another_client() {
     assert!(server.accept(&vec![0x60; TOKEN_LEN_MAX + 1], NOW).is_err());
 }
 
-/// Whoever has a ticket can write what it likes beside it.
+/// A client with a valid ticket has the session key, and so can send an arbitrary authenticator.
 #[test]
 fn corrupt_authenticator_never_authenticates_another_client() {
     let server = Server::new(Enctype::Aes256Sha1);

@@ -30,7 +30,7 @@ fn sid(settings: &Settings) -> i64 {
     }
 }
 
-/// The quorum ports of each member, as the server looks for them.
+/// Returns the quorum addresses at which the server tries to reach each member.
 fn places(settings: &Settings) -> Vec<String> {
     let Mode::Ensemble { membership, .. } = &settings.mode else {
         panic!("standalone")

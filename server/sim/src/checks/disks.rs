@@ -14,12 +14,12 @@ impl Checks {
         self.damage.on_damage(sid);
     }
 
-    /// Whether the faults justify that server `sid` waits for a person.
+    /// Whether the injected faults justify that server `sid` is blocked until an administrator acts.
     pub(crate) fn may_need_person(&self, sid: u8) -> bool {
         self.left_over.contains(&sid) || self.ledger.may_need_person()
     }
 
-    /// Whether the faults justify that server `sid` has other data than its leader.
+    /// Whether the injected faults justify that the data of server `sid` differs from its leader's.
     pub(crate) fn may_diverge(&self, sid: u8) -> bool {
         self.replaced_disks.contains(&sid)
             || self.ledger.is_excepted()

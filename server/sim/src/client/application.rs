@@ -20,7 +20,7 @@ use crate::slow_link::{Bandwidth, SlowLink};
 /// The pause before a new connection.
 const RECONNECT_US: Us = 300_000;
 
-/// The guarantees that an application has in a run. Each includes the earlier ones.
+/// The service level that an application must get in a run. Each level includes the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Guarantee {
     None,
@@ -39,7 +39,7 @@ pub(crate) struct Plan {
     pub guarantee: Guarantee,
     /// The longest time for which the oldest request may wait, or a write may block.
     pub wait_max_us: Us,
-    /// When the behavior begins. The session and the lock come first.
+    /// The time at which the workload starts, after the client has opened its session and taken its lock.
     pub starts_at: Us,
 }
 
@@ -52,7 +52,7 @@ struct Connection {
     unsent: VecDeque<Bytes>,
     /// The xids of the unanswered requests, without pings.
     pending: VecDeque<Xid>,
-    /// Since when the first of `pending` has been the first.
+    /// The time at which the first request in `pending` became the oldest one.
     waits_since: Us,
     last_zxid: i64,
 }
@@ -67,7 +67,7 @@ pub(crate) struct Application {
     /// The xid of the session's lock request, and whether it has succeeded.
     lock: Option<(Xid, bool)>,
     act_at: Us,
-    /// The number of times that the behavior has acted.
+    /// The number of rounds of requests that the application has sent.
     round: u64,
 }
 
@@ -155,7 +155,7 @@ impl Application {
 
     fn connect(&mut self, cx: &mut Context) {
         let (host, server, now) = (Host::Client(self.id), self.plan.server, cx.q.now());
-        // The stream only provides the id, and carries this side's close.
+        // Data goes over the slow link. The network stream only provides the connection id, and carries the client's close.
         let stream = cx.net.connect(host, Host::Server(server));
         cx.accept(server, stream, host);
         let link = SlowLink::new(server, self.plan.bandwidth.clone(), now);

@@ -1,4 +1,4 @@
-//! The requests of the applications on slow links. Sizes are scaled down like the budgets.
+//! The requests of the applications on slow links. Sizes are scaled down like the server's memory budgets.
 
 use bytes::Bytes;
 use zk_wire::client::request::CreateRequest;
@@ -12,7 +12,7 @@ use crate::workload::create_persistent;
 /// The number of large znodes. Together they exceed the reply budget.
 const VALUES: usize = 64;
 
-/// A read of a large znode is expensive, and its reply shares the value with the tree.
+/// The size of a large znode. Reading it counts as expensive, and the reply shares the value with the tree instead of copying it.
 const VALUE_BYTES: usize = 80_000;
 
 /// The size of a znode whose value is copied into each reply.
@@ -29,13 +29,13 @@ const RECURSIVE: i32 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Behavior {
-    /// Creates the znodes that the others use.
+    /// Creates the znodes that the other applications use.
     Setup,
     /// Replaces all large values once, and causes a burst of notifications.
     Owner,
-    /// Takes turns with the read of a large value and a pipeline of small requests.
+    /// Alternates between the read of a large value and a pipeline of small requests.
     Light,
-    /// Takes turns with a large multiRead and a large write.
+    /// Alternates between a large multiRead and a large write.
     Heavy,
     /// Reads a znode for each event, like `CuratorCache`.
     Cache,
@@ -53,7 +53,7 @@ fn value(n: usize) -> String {
     format!("/value-{}", n % VALUES)
 }
 
-/// The path of the znode whose changes the caches follow. Its length is that of a notification.
+/// Returns the path of the znode that the caches watch. The path is long, so that each notification is large.
 fn service() -> String {
     format!("/services/{}", "x".repeat(450))
 }
@@ -94,7 +94,7 @@ impl Behavior {
     pub(crate) fn timeout_ms(self) -> i32 {
         match self {
             Self::Cache | Self::Export => 6_000,
-            // Its pings wait behind its request, which stalled neighbours can delay for several rounds.
+            // This client's pings queue behind its large requests, which stalled clients can delay for several eviction rounds.
             Self::Heavy => 40_000,
             Self::Setup
             | Self::Owner
@@ -113,7 +113,7 @@ impl Behavior {
         matches!(self, Self::StalledReader | Self::StalledUpload)
     }
 
-    /// The most memory that the client takes with one request and then never frees.
+    /// Returns the most server memory that this client can tie up with a request that it never completes.
     pub(crate) fn stalled_bytes(self) -> u64 {
         let uploads = u64::from(self == Self::StalledUpload) * UPLOAD_BYTES as u64;
         uploads + u64::from(self == Self::StalledReader) * (COPIES_MAX * VALUE_BYTES) as u64
@@ -127,7 +127,7 @@ impl Behavior {
         })
     }
 
-    /// Returns the requests of a round, which begins when the last one is answered, and the least time until the next.
+    /// Returns the requests of one round, and the minimum pause before the next. A round starts once the previous one is answered.
     pub(super) fn act(self, round: u64, dice: &mut Dice) -> (Vec<Request>, Us) {
         let values = (0..VALUES).map(value);
         let any = value(dice.below(VALUES));

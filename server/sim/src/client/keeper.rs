@@ -22,10 +22,10 @@ const FEATURE_FLAGS: &str = "/keeper/feature_flags";
 const API_VERSION: &str = "/keeper/api_version";
 const MAX_REQUEST_SIZE: &str = "/keeper/max_request_size";
 
-/// The progress and the result of the discovery on one connection.
+/// The progress and the result of the feature discovery on one connection.
 #[derive(Debug)]
 pub(super) struct Discovery {
-    /// Whether the server has the extensions, and so must have the virtual nodes.
+    /// Whether the server has Keeper's extensions, and so must have the virtual nodes below `/keeper`.
     has_extensions: bool,
     /// The virtual node to read next; `None` once the discovery is complete.
     next: Option<&'static str>,

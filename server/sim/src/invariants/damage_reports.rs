@@ -1,7 +1,8 @@
 //! No false alarms: a server reports a damaged history only after a fault has damaged its files.
 //!
-//! This module also tracks the one window in which a server may miss damage: the transactions after the last sync of
-//! its mark, if a power loss has discarded the unsynced record.
+//! A server detects lost transactions by its mark, the file `quorate.mark`, which records the durable zxid. This module
+//! also tracks the one window in which a server may miss damage: the transactions after the last sync of the mark, if a
+//! power loss has discarded the unsynced record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +12,16 @@ use super::{CheckResult, ensure};
 
 pub(crate) const NAME: &str = "false alarm";
 
-/// The damage to each server's files, and the state of its mark.
+/// The damage to each server's files, and the sync state of its `quorate.mark`, which records the durable zxid.
 #[derive(Debug, Default)]
 pub(crate) struct DamageReports {
     /// Servers that may have damaged files. Damage to an old file can stay unnoticed until the files are replaced.
     damaged: BTreeSet<u8>,
     /// Servers that have not run a recovery since their last damage.
     unread: BTreeSet<u8>,
-    /// For each server with an unsynced change of its mark, the end of its history at the last sync.
+    /// For each server with an unsynced change of `quorate.mark`, the end of its history at the last sync of that file.
     unsynced: BTreeMap<u8, Zxid>,
-    /// The same for each server that may have lost that change and has not raised its mark again.
+    /// Like `unsynced`, for each server that may have lost the unsynced change and has not rewritten `quorate.mark` since.
     lagging: BTreeMap<u8, Zxid>,
 }
 
@@ -39,7 +40,7 @@ impl DamageReports {
         self.unread.contains(&sid)
     }
 
-    /// Records that the mark of server `sid` is about to change, and may be as low as `end` on the disk.
+    /// Records that the zxid in `quorate.mark` of server `sid` is about to change, and may be as low as `end` on the disk.
     pub(crate) fn on_mark_changed(&mut self, sid: u8, end: Zxid) {
         let synced = self.unsynced.entry(sid).or_insert(end);
         *synced = end.min(*synced);
@@ -49,7 +50,7 @@ impl DamageReports {
         self.unsynced.remove(&sid);
     }
 
-    /// Records that the mark of server `sid` may have fallen back to its last sync.
+    /// Records that `quorate.mark` of server `sid` may have reverted to its last synced content.
     pub(crate) fn lose_unsynced(&mut self, sid: u8) {
         if let Some(end) = self.unsynced.get(&sid) {
             let lagging = self.lagging.entry(sid).or_insert(*end);
@@ -57,7 +58,7 @@ impl DamageReports {
         }
     }
 
-    /// Records that server `sid` has synced its recovered log, and raised the mark to its end.
+    /// Records that server `sid` has synced its recovered log, and written the log's end to `quorate.mark`.
     pub(crate) fn on_recovery_synced(&mut self, sid: u8) {
         if let Some(end) = self.lagging.remove(&sid) {
             self.on_mark_changed(sid, end);

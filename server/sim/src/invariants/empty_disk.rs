@@ -1,9 +1,9 @@
-//! A server with an empty or damaged disk is no witness. Until it has stored a leader's history, it must not
-//! acknowledge proposals. It may vote for a history, lead, or confirm a leader's history only in an election in which
-//! it has heard from all voters. With `db.autocreate=false`, an empty server must not do even that.
+//! Empty disks: a server with an empty or damaged disk cannot vouch for the history. Until it has stored a leader's
+//! history, it must not acknowledge proposals. It may vote for a history, lead, or confirm a leader's history only in an
+//! election in which it has heard from all voters. With `db.autocreate=false`, an empty server must not do even that.
 //!
-//! Each of these actions assumes that the server still has everything it acknowledged. A violation rarely causes
-//! visible data loss while only a minority is affected, so the rule is checked directly.
+//! Each of these actions assumes that the server still has everything it acknowledged. A violation rarely causes visible
+//! data loss while only a minority is affected, so the rule is checked directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +15,18 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "empty disks";
 
-/// Time in ms for which an empty server must try to reach all voters before it founds an ensemble.
+/// Time in ms for which an empty server must try to reach all voters before it bootstraps a new ensemble.
 pub(crate) const FOUNDING_DELAY_MS: u64 = 2_000;
 
 /// The election messages that one server process has received.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
-    /// For each other voter, whether it has sent a message since this server's last role.
+    /// For each other voter, whether it has sent a message since this server last led or followed.
     is_present: BTreeMap<u8, bool>,
     last_sender: u8,
     knows_of_data: bool,
     must_abstain: bool,
-    /// The time from which this server may found an ensemble without all voters.
+    /// The time from which this server may bootstrap a new ensemble without having heard from all voters.
     founds_at_ms: u64,
 }
 
@@ -49,7 +49,7 @@ impl Contacts {
         }
     }
 
-    /// Starts a new election. The message that has ended the role counts for it.
+    /// Starts a new election. The sender of the message that ended the previous role already counts as heard from.
     pub(crate) fn on_role_lost(&mut self) {
         for (sid, is_present) in &mut self.is_present {
             *is_present = *sid == self.last_sender;
@@ -60,7 +60,7 @@ impl Contacts {
         !self.must_abstain && self.is_present.values().all(|is_present| *is_present)
     }
 
-    /// Whether this server has tried in vain to reach a voter with data.
+    /// Whether this empty server may bootstrap a new ensemble, because it has tried in vain to reach a voter with data.
     pub(crate) fn may_found(&self, now_ms: u64) -> bool {
         let has_waited = self.may_take_part() || now_ms >= self.founds_at_ms;
         has_waited && !self.knows_of_data && !self.must_abstain
@@ -69,7 +69,7 @@ impl Contacts {
     /// Checks a notification of server `sid`, which may have lost data.
     pub(crate) fn check_vote(&self, sid: u8, n: &Notification, now_ms: u64) -> CheckResult {
         let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
-        // A founder's vote for an empty history may cross the news of data.
+        // A bootstrap vote for an empty history may be sent just before the server learns that another voter has data.
         let founds =
             n.vote.zxid == Some(Zxid::ZERO) && now_ms >= self.founds_at_ms && !self.must_abstain;
         ensure(!votes || self.may_take_part() || founds, NAME, || {

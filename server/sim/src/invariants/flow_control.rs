@@ -11,11 +11,11 @@ pub(crate) const HEALTHY: &str = "healthy client";
 pub(crate) const DEADLOCK: &str = "flow deadlock";
 const MEMORY: &str = "client memory";
 
-/// The server's patience with a full budget, and the interval of its check.
+/// The time for which the server tolerates a full memory budget before it evicts a connection, plus the interval of that check.
 const PATIENCE_US: Us = 2_100_000;
 
-/// Returns the longest time for which the server may let a request wait. It cannot know that a client will stall before
-/// it has given it memory, so each half `budget` of the `stalled_bytes` ahead of the request takes one more round.
+/// Returns the longest time for which the server may let a request wait. The server detects a stalled client only after
+/// granting it memory, so each half `budget` of the `stalled_bytes` ahead of the request takes one more eviction round.
 pub(crate) fn wait_max_us(stalled_bytes: u64, budget: u64) -> Us {
     (2 + stalled_bytes.div_ceil(budget / 2)) * PATIENCE_US
 }
@@ -38,8 +38,9 @@ impl Memory {
         }
     }
 
-    /// Requests may exceed their budget by one request, and by each connection's credit and first request. Replies are
-    /// cut back at three times their budget, and one more may accumulate until then.
+    /// Checks the memory against the budgets. Requests may exceed theirs by one request, plus each
+    /// connection's read credit and first request. Replies may reach four times theirs: the server
+    /// cuts them back at three times, and more accumulate until then.
     pub(crate) fn check(&self, sid: u8, limits: &ClientLimits) -> CheckResult {
         let slack = self.largest_request + self.connections * 2 * CREDIT_BYTES;
         ensure(

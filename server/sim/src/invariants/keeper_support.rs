@@ -29,16 +29,16 @@ const WRITES: [Feature; 5] = [
     Feature::TryRemove,
 ];
 
-/// The evidence about a server that has had the extensions at some time.
+/// The state of a server that has had Keeper's extensions at some time.
 #[derive(Debug, Clone, Copy)]
 enum Support {
     /// The server has the extensions.
     Enabled,
-    /// The server has restarted without them.
+    /// The server has restarted without the extensions.
     Disabled,
-    /// It then joined a leader as a voter, when this was the highest proposed zxid.
+    /// The server has joined a leader as a voter without the extensions, when this was the highest proposed zxid.
     Joined(Zxid),
-    /// It then applied this later transaction.
+    /// The server has applied this transaction, which was proposed after it joined without the extensions.
     KnownDisabled(Zxid),
 }
 

@@ -19,17 +19,17 @@ const DIGITS: usize = 6;
 /// A documented reason for which an ensemble may continue without acknowledged writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exception {
-    /// A directory was replaced by an old copy, including its mark.
+    /// A data directory was replaced by an old copy, including the `quorate.mark` that would reveal the loss.
     OldCopy,
-    /// The damage lies after the last sync of a mark that has lost its unsynced record.
+    /// The damage affects only transactions after the last sync of `quorate.mark`, whose unsynced update was lost too.
     MarkWindow,
-    /// A majority of empty servers has founded an ensemble, and could not reach a voter with data.
+    /// A majority of empty servers has bootstrapped a new ensemble, and could not reach a voter with data.
     Founding,
     /// An Apache member or `quorate.voteAfterDataLoss` lets an incomplete history vote.
     ApacheRule,
-    /// A person has run `quorate accept-loss`, or has bootstrapped empty voters.
+    /// An administrator has run `quorate accept-loss`, or has bootstrapped empty voters.
     AcceptedLoss,
-    /// A person has forced a config.
+    /// An administrator has forced a config.
     ForcedRecovery,
 }
 
@@ -67,7 +67,7 @@ struct Incident {
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     issued: u32,
-    /// In the order of their acknowledgements.
+    /// The number and the zxid of each acknowledged write, in the order of the acknowledgements.
     acknowledged: Vec<(u32, Zxid)>,
     /// For each leader, the number of writes that were acknowledged before its election.
     owed: BTreeMap<u8, usize>,
@@ -98,7 +98,7 @@ impl Ledger {
         self.incident.is_none()
     }
 
-    /// Whether the faults justify that a server waits for a person.
+    /// Whether the injected faults justify that a server is blocked until an administrator acts.
     pub(crate) fn may_need_person(&self) -> bool {
         self.incident
             .as_ref()
@@ -112,8 +112,8 @@ impl Ledger {
             .is_some_and(|incident| incident.is_excepted)
     }
 
-    /// Records a disk fault that has left intact `copies`. If it has left no majority of intact voters, `electable`
-    /// has the writes in the histories of the intact ones.
+    /// Records a disk fault. `copies` are the writes that still have an intact copy. If no majority of the voters is
+    /// intact, `electable` has the writes in the histories of the intact ones.
     pub(crate) fn on_damage(&mut self, copies: &BTreeSet<u32>, electable: Option<&BTreeSet<u32>>) {
         self.incident.get_or_insert_default().has_lost_majority |= electable.is_some();
         self.destroyed
@@ -154,14 +154,14 @@ impl Ledger {
         self.check_tree(&format!("leader {sid}"), owed, tree)
     }
 
-    /// Checks the `tree` on which all servers agree, and ends the exceptions.
+    /// Checks the `tree` on which all servers agree. Afterwards, no earlier [`Exception`] applies.
     pub(crate) fn settle(&mut self, tree: &BTreeSet<u32>) -> CheckResult {
         self.check_tree("the ensemble", usize::MAX, tree)?;
         if self.is_excepted() {
             self.forfeit_all_but(tree);
         }
         self.incident = None;
-        // Writes that have survived against the odds are protected again.
+        // Writes that were allowed to be lost, but have survived, must be kept from now on.
         self.forfeited.retain(|write| !tree.contains(write));
         self.destroyed.retain(|write| !tree.contains(write));
         Ok(())
@@ -178,7 +178,8 @@ impl Ledger {
         })
     }
 
-    /// Checks the `tree` that server `sid` gives up by itself, because a leader has rejected it as foreign.
+    /// Checks that the `tree` has no acknowledged write when server `sid` discards it, because a
+    /// leader has rejected it as another ensemble's.
     pub(crate) fn check_yield(&self, sid: u8, tree: &BTreeSet<u32>) -> CheckResult {
         let has_writes = self
             .acknowledged

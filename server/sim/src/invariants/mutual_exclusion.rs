@@ -31,7 +31,8 @@ pub(crate) struct ReceivedFrame {
     pub session: SessionId,
     pub timeout_us: Us,
     pub sent_at: Us,
-    /// The connection, if the client's library has no read timeout that fires before an expiry.
+    /// The connection that the server must close before the session expires. Set if the client's
+    /// library would not time out by then.
     pub needs_close: Option<StreamId>,
 }
 
@@ -98,9 +99,9 @@ impl Locks {
         self.check(session)
     }
 
-    /// Checks that no running server keeps the connection of a holder that has just lost its lock. `is_open` gets
-    /// the period in which the server must have heard the client. It ends early, because a server takes up to a
-    /// twentieth of the timeout to react to a client that was cut off.
+    /// Checks that no running server keeps the connection of a client that has just lost its lock. `is_open` gets the
+    /// period in which the server must have received a frame from the client. That period ends a twentieth of the
+    /// timeout before now, because a server takes that long to react to a client that was cut off.
     pub(crate) fn check_closed(
         &mut self,
         is_open: impl Fn(StreamId, Range<Us>) -> bool,

@@ -10,7 +10,7 @@ use crate::writer::Activity;
 /// The number of commands and waits within which the ensemble must serve.
 const ROUNDS_MAX: usize = 16;
 
-/// A remedy that a message names.
+/// A remedy that the status message of a blocked server recommends.
 #[derive(Debug)]
 enum Command {
     Start(Vec<u8>),
@@ -30,7 +30,7 @@ fn machines(sids: &[Sid]) -> Vec<u8> {
 impl Administrator<'_> {
     /// Runs commands until all members serve, and checks what is lost.
     pub(super) fn follow_advice(&mut self) -> CheckResult {
-        // Where a message leaves the choice of a history, the administrator wants that of this server.
+        // If a status message lets the administrator choose between histories, the history of this server is kept.
         let wanted = self.pick(self.members.clone()).unwrap_or(1);
         let mut has_kept = false;
         for _ in 0..ROUNDS_MAX {
@@ -44,7 +44,7 @@ impl Administrator<'_> {
                 }
                 continue;
             }
-            // The server whose history is wanted has the first word.
+            // Follow the advice of the server whose history is to be kept first.
             let mut advisers = std::iter::once(wanted).chain(members);
             let Some(command) = advisers.find_map(|sid| self.advice_of(sid, wanted)) else {
                 continue;

@@ -1,7 +1,7 @@
 //! Repeats one procedure of joining or recovery, and interrupts it once each time: first at its first step, then at its
 //! second, and so on. A step is an event in which any server sends a quorum packet or requests a disk operation.
 //!
-//! The oracle `interruption` requires that the running members then serve without a person.
+//! The oracle `interruption` requires that the running members then serve without an administrator's help.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ enum Procedure {
     JoinBesideDeadVoter([u8; 3]),
     /// Server 3 loses its disk while the others serve.
     ReplaceDisk,
-    /// All servers stop, and all but this many of the first lose their disks.
+    /// All servers stop. The first n keep their disks, and the others lose them.
     RestartWithSurvivors(u8),
 }
 
@@ -83,7 +83,7 @@ impl Administrator<'_> {
         self.return_to_three_voters()
     }
 
-    /// Lets servers 1 to 3 serve with a list of their own, and checks that no write is lost.
+    /// Restarts the ensemble with only the servers 1 to 3 in its member list, and checks that no write is lost.
     fn return_to_three_voters(&mut self) -> CheckResult {
         let three = BTreeSet::from([1, 2, 3]);
         self.start(self.members.clone());

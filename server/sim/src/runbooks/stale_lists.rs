@@ -72,7 +72,8 @@ impl Administrator<'_> {
         let moved = self.pick(0..=3);
         self.note(0, &format!("stale lists on {restarted:?}, moved {moved:?}"));
         self.stop(restarted.clone())?;
-        // After a restart of all servers, an empty one installs a snapshot before any has activated the reconfiguration.
+        // Sometimes restart all servers with one of them emptied, so that it installs a snapshot before any server has
+        // activated the reconfiguration.
         if self.percent(40) {
             self.stop(members.clone())?;
             let emptied = self.pick(OLD_VOTERS).unwrap_or(1);

@@ -1,5 +1,5 @@
-//! The shell's side of client connections, as `zk_core::socket` defines it: reads requests as far as the core admits
-//! them, queues its frames, and reports on both.
+//! The socket side of client connections, as `zk_core::socket` defines it: reads requests as far as the core's flow
+//! control admits them, queues the core's frames, and reports the progress of both.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +86,7 @@ impl Process {
         }
     }
 
-    /// Closes a connection for the core, at once or after its queue.
+    /// Closes a connection at the core's request: at once if `is_reset`, and otherwise after its queued frames are written.
     pub(crate) fn close_client(&mut self, cx: &mut Context, sid: u8, conn: ConnId, is_reset: bool) {
         let Some((stream, socket)) = self.socket_of(conn) else {
             return;
@@ -120,7 +120,7 @@ impl Process {
         }
     }
 
-    /// Measures what the open connections keep alive, independently of the core's accounts.
+    /// Checks the memory that the open connections hold, measured independently of the core's own accounting.
     fn check_memory(&self, cx: &Context, sid: u8) -> CheckResult {
         let mut used = flow_control::Memory::default();
         let mut replaced = BTreeMap::new();
@@ -206,7 +206,8 @@ impl Server {
         self.run(cx, |peer, now, out| peer.handle(now, input, out))
     }
 
-    /// Answers a complete frame under the shared lock, passes it to the core, or asks for its admission.
+    /// Handles a complete request frame: answers it under the shared lock, passes it to the core, or
+    /// asks the flow control to admit it.
     fn on_frame(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> CheckResult {
         let (limits, now) = (cx.params.client_limits.flow, self.now(cx).mono);
         let Some(process) = &mut self.process else {
@@ -286,13 +287,13 @@ impl Server {
         self.note_request(cx, stream, &frame);
         self.give(cx, Input::ClientFrame { conn, frame })?;
         match cx.slow_links.contains_key(&stream) {
-            // The link's own step checks, because a batch has thousands of requests.
+            // For slow links, memory is checked once per link step instead, because a batch has thousands of requests.
             true => Ok(()),
             false => self.check_client_memory(cx),
         }
     }
 
-    /// Tells the checks that the core gets a request.
+    /// Tells the checkers that the core receives a request.
     fn note_request(&mut self, cx: &mut Context, stream: StreamId, frame: &ClientFrame) {
         if let Some(process) = &mut self.process
             && let Some(socket) = process.client_socket(stream)

@@ -26,16 +26,16 @@ pub(crate) struct ClientSocket {
     pub arrived: Pipe,
     pub(super) credit: ReadCredit,
     pub(super) is_waiting: bool,
-    /// The reserved length of the incoming frame, and the part of it that was reported as received.
+    /// The length of the incoming frame for which memory is reserved, and the number of its bytes that were reported as received.
     pub(super) announced: (u64, u64),
-    /// A complete frame that needs an admission.
+    /// A complete frame that waits for the core's flow control to admit it.
     pub(super) received: Option<Bytes>,
     /// The memory of each request that the core has not answered.
     pub(super) unanswered: VecDeque<u64>,
     pub(super) meter: SendMeter,
     pub(super) queue: VecDeque<ReplyFrame>,
     pub(super) is_paused: bool,
-    /// The end of the flush, once the core has closed the connection.
+    /// The deadline for flushing the queued frames. Set once the core has closed the connection.
     pub(super) closes_at: Option<Us>,
 }
 
@@ -59,12 +59,12 @@ impl ClientSocket {
         }
     }
 
-    /// Whether the socket waits for an admission.
+    /// Whether the socket waits for the core's permission to read more.
     pub(crate) fn is_waiting(&self) -> bool {
         self.is_waiting
     }
 
-    /// Whether the socket has something to write, or a flush to end.
+    /// Whether the socket has frames to write, or a pending close.
     pub(crate) fn has_output(&self) -> bool {
         !self.queue.is_empty() && !self.is_paused || self.closes_at.is_some()
     }
@@ -98,7 +98,7 @@ impl ClientSocket {
         }
     }
 
-    /// Reads as far as the contract allows. Returns a complete frame, or a report that is due first.
+    /// Reads as far as the flow control allows. Returns a complete frame, or an event that must be reported to the core first.
     pub(super) fn read(
         &mut self,
         cx: &mut Context,

@@ -20,7 +20,7 @@ use crate::queue::Us;
 use crate::server::{Process, Server, settings};
 use crate::snapshots::Snapshots;
 
-/// Probability of a crash point in an append or in a sync of the mark, per mille.
+/// Probability of a crash point in an append or in a sync of `quorate.mark`, per mille.
 const FREQUENT_CRASH_PER_MILLE: u64 = 4;
 
 /// Time after which an operation that waits for space is tried again.
@@ -108,7 +108,7 @@ impl DiskQueue {
     }
 }
 
-/// The simulator's side of the disk operations.
+/// The environment in which the disk executor runs in a simulation.
 struct SimHost<'a> {
     fs: &'a MemFs,
     completions: &'a mut VecDeque<Input>,
@@ -253,7 +253,7 @@ impl Server {
             return Ok(());
         };
         if cx.params.storage.has_backups {
-            // This agent is never behind, so its hold keeps no files.
+            // The simulated backup agent is never behind, so its purge hold keeps no files.
             let (dir, _) = process.disk.executor.storage().dirs();
             let placed = hold::replace(&self.fs, dir, "sim", Some(Zxid::from_u64(u64::MAX)));
             placed.map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
@@ -271,7 +271,8 @@ impl Server {
             .try_for_each(|input| self.complete(cx, input))?)
     }
 
-    /// Shrinks a foreign file that leaves no room for a start, as the server's error message would ask a person to.
+    /// Shrinks another program's file if it leaves no room for a start, as the server's error
+    /// message would ask an administrator to.
     pub(super) fn free_room_to_start(&self, cx: &Context) {
         for root in cx.params.storage.roots() {
             if self
@@ -298,7 +299,7 @@ impl Server {
             );
         } else if let Input::Truncated { recovery, .. } = &input {
             cx.on_recovered(sid, recovery)?;
-            // A segment of the log that has waited for the truncation is applied at once.
+            // The core may already have applied log segments that were queued behind the truncation.
             let kept = recovery.database.last_applied();
             let applied = self.process.as_ref().map(|p| p.peer.status().zxid_applied);
             let start = applied.map_or(kept, |applied| applied.min(kept));
@@ -343,7 +344,7 @@ impl Server {
         cx.q.after(us, Event::SyncMark { sid, incarnation });
     }
 
-    /// Makes the mark durable, and schedules the next sync.
+    /// Syncs `quorate.mark`, which records the durable and committed zxids, and schedules the next sync.
     pub(crate) fn sync_mark(&mut self, cx: &mut Context) -> Result<(), Interrupt> {
         if let Some(process) = &self.process {
             maybe_set_crash_point(cx, &self.fs, 1, FREQUENT_CRASH_PER_MILLE);
@@ -356,7 +357,7 @@ impl Server {
         Ok(())
     }
 
-    /// Prepares a clean stop: executes the queued operations without reporting them, and syncs the mark.
+    /// Prepares a clean stop: executes the queued operations without reporting them, and syncs `quorate.mark`.
     pub(crate) fn drain_disk(&mut self, cx: &mut Context) -> Result<(), Interrupt> {
         if let Some(process) = &mut self.process {
             process.disk.running.append(&mut process.disk.waiting);

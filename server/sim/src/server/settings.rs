@@ -20,7 +20,7 @@ use crate::seed::{Operation, Parameters};
 const COMMITTED_FILE: &str = "/conf/members";
 const PROPOSED_FILE: &str = "/conf/members.next";
 
-/// The interval between two exchanges of statements in a run with sites.
+/// The interval at which the servers of all sites exchange their status.
 pub(crate) const SITE_ROUND_MS: u64 = 200;
 
 /// Atomically replaces the config files with a committed config, or with an empty one for a server that is

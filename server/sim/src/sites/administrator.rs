@@ -148,7 +148,7 @@ impl Sites<'_> {
         let seen: Vec<_> = reachable.filter_map(|other| self.standing(other)).collect();
         let epochs = (seen.iter())
             .flat_map(|s| [s.identity.epoch, Zxid::from_wire(s.config.version).epoch()]);
-        // Without entropy, two sides can choose the same epoch, as under an earlier operator.
+        // Often use no randomness, as an earlier operator did, so that two sides of a fork can choose the same epoch.
         let entropy = self
             .world
             .operation_dice
@@ -170,7 +170,7 @@ impl Sites<'_> {
         }
     }
 
-    /// Records the removal of `site` in the registry of each side that does not have it connected.
+    /// Records the removal of `site` in the site registry of each side of a fork to which it is not connected.
     fn remove(&mut self, site: usize) {
         for (leader, _) in self.leaders() {
             let is_gone = servers_of(site)
@@ -264,7 +264,7 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Follows the advice of the servers' blockers, and empties the servers of other ensembles.
+    /// Follows the advice of the blocked servers, and empties the servers of other ensembles.
     pub(super) fn apply_remedies(&mut self) -> CheckResult {
         self.oracles.begin_event(self.world.cx.q.now());
         let Some((leader, _)) = self.leaders().into_iter().next() else {
@@ -275,7 +275,7 @@ impl Sites<'_> {
         self.accept_losses()?;
         let lineage = |s: &Standing| s.identity.lineage.map(|claim| claim.id);
         let kept = self.standing(leader).as_ref().and_then(lineage);
-        // An empty server that does not serve has joined a side that is gone.
+        // Replace the disk of a server that has yielded to another side, or whose data is not from the leader's ensemble.
         let is_stray = |s: Standing| s.has_yielded || lineage(&s) != kept;
         for sid in all_servers() {
             // A side that has removed the leader's site never joins it, even without a quorum of its own.

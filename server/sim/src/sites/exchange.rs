@@ -1,4 +1,4 @@
-//! Carries the statements between the servers of the sites, as the module `site` of `quorate-server` does.
+//! Carries the status messages (statements) between the servers of the sites, as the module `site` of `quorate-server` does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,12 @@ use crate::queue::Us;
 use crate::server::disk::Crash;
 use crate::server::settings::{SITE_ROUND_MS, write_committed};
 
-/// The rounds of one process.
+/// The state of the periodic status exchange of one server process.
 #[derive(Debug, Default)]
 struct Rounds {
     incarnation: u64,
     next_at: Us,
-    /// The sites that have answered, until all have.
+    /// The sites that have answered so far, or `None` once all have.
     answered: Option<BTreeSet<usize>>,
 }
 
@@ -26,7 +26,7 @@ struct Rounds {
 struct Message {
     arrives: Us,
     to: (u8, u64),
-    /// `None` reports that all sites have answered.
+    /// The sender's status, and whether its signature is valid. `None` reports that all sites have answered.
     statement: Option<(Standing, bool)>,
 }
 
@@ -68,7 +68,7 @@ impl Sites<'_> {
         self.world.servers.get(&sid).map_or(0, |s| s.incarnation)
     }
 
-    /// Lets server `sid` call all others, or join them if it has no members.
+    /// Lets server `sid` exchange its status with all reachable servers, or join them if it has no config yet.
     fn run_round(&mut self, sid: u8) {
         let Some(own) = self.standing(sid) else {
             return;

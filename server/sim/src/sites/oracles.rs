@@ -34,7 +34,8 @@ pub(super) struct Oracles {
 }
 
 impl Oracles {
-    /// Ends the protection of the last event. Returns whether its consequences have had time to settle.
+    /// Starts a new event, so that no leader is required to keep serving. Returns whether the
+    /// previous event has had time to settle.
     pub(super) fn begin_event(&mut self, now: Us) -> bool {
         self.protected = None;
         now >= std::mem::replace(&mut self.last_event, now) + SETTLE_US
@@ -49,7 +50,7 @@ impl Oracles {
 }
 
 impl Sites<'_> {
-    /// Protects the only leader, if the site that is about to start can reach it and has none of its votes.
+    /// Requires the only leader to keep serving, if the site that is about to start can reach it and has none of its voters.
     pub(super) fn protect_against_start(&mut self, site: usize, was_settled: bool) {
         if let [(leader, status)] = self.leaders().as_slice()
             && was_settled
@@ -70,14 +71,14 @@ impl Sites<'_> {
         })
     }
 
-    /// Whether the registry of server `a` has a removal of server `b` that `b` does not know.
+    /// Whether the site registry of server `a` records a removal of server `b` that `b` does not know of.
     pub(super) fn has_removed(&self, a: u8, b: u8) -> bool {
         let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
         let mut new = removals.iter().filter(|removal| !known.contains(removal));
         new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
     }
 
-    /// Before a partition ends, protects the one of two leaders that alone has removed the other's site.
+    /// Before a partition between two leaders ends: if only one has removed the other's site, requires that one to keep serving.
     pub(super) fn protect_remover(&mut self, was_settled: bool) {
         if let [(a, _), (b, _)] = self.leaders().as_slice()
             && was_settled

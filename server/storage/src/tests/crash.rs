@@ -59,7 +59,7 @@ impl Run {
         }
     }
 
-    /// Runs the script of this seed until it ends or the disk stops.
+    /// Runs this seed's random workload until it ends or a file system call fails.
     fn go(&mut self) -> Result<(), StorageError> {
         let mut storage = self.restart()?;
         for _ in 0..18 {
@@ -72,7 +72,7 @@ impl Run {
                 9 => self.epochs(&mut storage)?,
                 10 => {
                     drop(storage);
-                    // Not flushed: the writer's memory is gone with the process.
+                    // Unflushed transactions were only in the writer's buffer, and are lost with the process.
                     self.model.tail.clear();
                     storage = self.restart()?;
                 }
@@ -126,7 +126,7 @@ impl Run {
     fn snapshot(&mut self, storage: &mut Storage<MemFs>) -> Result<(), StorageError> {
         storage.roll()?;
         self.flushed();
-        // As in life: the state may be some transactions behind the log.
+        // As in a real server, the snapshotted state may lag the log by a few transactions.
         let history = &self.model.history;
         let len = history.len()
             - self
@@ -140,7 +140,7 @@ impl Run {
         Ok(())
     }
 
-    /// A snapshot of another branch: it shares the beginning of our history only.
+    /// Installs the snapshot of a diverged history, which shares only a prefix with the current one.
     fn install(&mut self, storage: &mut Storage<MemFs>) -> Result<(), StorageError> {
         let mut history = self.model.history.clone();
         history.truncate(self.chance.below(history.len() + 1));
@@ -197,7 +197,7 @@ impl Run {
         Ok(())
     }
 
-    /// Recovers and compares with what may be there; the model becomes what is there.
+    /// Runs recovery, checks that the model allows the result, and then updates the model to that result.
     fn check(&mut self) -> Storage<MemFs> {
         let (storage, recovered, found) = start(&self.fs, self.config.clone()).unwrap();
         assert!(found.is_empty() || recovered.snapshot_zxid.is_some());
@@ -224,7 +224,7 @@ impl Run {
             );
             assert!(found >= before, "{found:?} {before:?}");
         }
-        // What a recovery reported to its caller may not be forgotten by the next power loss.
+        // Everything that a recovery has reported must survive the next power loss.
         model.accepted = recovered.accepted_epoch;
         model.current = recovered.current_epoch;
         model.history = found;
@@ -259,7 +259,7 @@ fn crash_at_any_io_call_recovers_all_durable_txns_and_no_unwritten_ones() {
                 );
                 run.chance = SeededRng::new(seed << 32 | at as u64);
                 run.crash(power_loss);
-                // The recovery is interrupted as well.
+                // Crash during the recovery as well.
                 let again = run.chance.below(8);
                 run.fs.set_crash_point(again);
                 let recovered = start(&run.fs, run.config.clone()).is_ok();
@@ -275,7 +275,7 @@ fn crash_at_any_io_call_recovers_all_durable_txns_and_no_unwritten_ones() {
     }
 }
 
-/// The system says so once, and shows the file as it was to be until the machine restarts.
+/// The kernel reports a failed fsync only once, and keeps serving the unwritten data from its page cache until a reboot.
 #[test]
 fn failed_fsync_then_restart_and_power_loss_lose_no_acknowledged_txn() {
     for seed in 0..10 {
@@ -325,14 +325,14 @@ fn recovery_succeeds_after_a_power_loss_drops_random_sectors_of_an_unsynced_log_
         assert!(!history.is_empty(), "seed {seed}");
         lengths[history.len().min(9)] += 1;
     }
-    // Nothing of the batch, all of it, and much between.
+    // The seeds must cover the loss of the whole batch, of none of it, and several cases in between.
     assert!(
         lengths[1..6].iter().all(|n| *n > 0) && lengths[9] > 0,
         "{lengths:?}"
     );
 }
 
-/// Once, a seed of the simulator found this scenario, and the server did not start any more.
+/// Regression test: the simulator found that a server could not start after this kind of torn write.
 #[test]
 fn recovery_discards_an_unsynced_log_batch_that_lost_its_first_sector_but_kept_later_ones() {
     const LOG: &str = "/data/version-2/log.100000001";
@@ -344,7 +344,7 @@ fn recovery_discards_an_unsynced_log_batch_that_lost_its_first_sector_but_kept_l
     for zxid in &batch {
         storage.append(*zxid, &txn(*zxid, 300)).unwrap();
     }
-    // The power fails when the batch is written and not synced.
+    // Cut the power after the batch is written, but before it is synced.
     fs.set_crash_point(1);
     assert!(matches!(
         storage.flush(),
@@ -370,7 +370,7 @@ fn recovery_discards_an_unsynced_log_batch_that_lost_its_first_sector_but_kept_l
     assert_eq!(recovered.torn_tail, None);
 }
 
-/// The old state may come back before anybody learned that it is wrong, and never after that.
+/// Recovery may return the old history only if the crash came before `mark_diverged` succeeded.
 #[test]
 fn history_flagged_as_diverged_is_not_recovered_after_a_crash_at_any_point() {
     let (old, new) = ([z(1, 1), z(1, 2)], [z(2, 1)]);

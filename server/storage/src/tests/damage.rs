@@ -14,7 +14,7 @@ pub(super) const SNAP2: &str = "/data/version-2/snapshot.100000002";
 /// Size of one log record in these tests, including its framing, in bytes.
 const RECORD: usize = 13 + 32 + 6 + 24 + 4 + 12;
 
-/// Records 1-3 in one file, 4-6 in the next, a snapshot of 2, no preallocation.
+/// Returns a disk with records 1-3 in one log file, records 4-6 in the next, a snapshot at record 2, and no preallocation.
 pub(super) fn disk() -> MemFs {
     let fs = MemFs::default();
     let config = crate::StorageConfig {
@@ -96,7 +96,8 @@ fn recovery_tolerates_a_truncated_or_padded_log_tail_but_not_wrong_bytes() {
     check("padding", edit(LOG4, |d| d.resize(9000, 0)), Good(6, false));
     for cut in 1..RECORD {
         let to = record(3) - cut;
-        // A checksum begins with zeros, which could as well be padding.
+        // A record starts with four zero bytes of its checksum. If no more is left, it looks like
+        // padding and not like a torn write.
         let torn = to > record(2) + 4;
         check("cut", edit(LOG4, |d| d.truncate(to)), Good(5, torn));
         let zeros = edit(LOG4, |d| d[to..].fill(0));
@@ -137,7 +138,7 @@ fn recovery_tolerates_a_truncated_or_padded_log_tail_but_not_wrong_bytes() {
     check("no last file", |fs| fs.delete(LOG4), Good(3, false));
 }
 
-/// Apache's say nothing of what was durable.
+/// Unlike Quorate's, an Apache log header does not record how far the file was synced.
 #[test]
 fn last_record_with_a_zeroed_start_is_a_torn_write_in_an_apache_log() {
     let lost = edit(LOG4, |d| {
@@ -147,7 +148,7 @@ fn last_record_with_a_zeroed_start_is_a_torn_write_in_an_apache_log() {
     check("in one of Apache's", lost, Good(5, true));
 }
 
-/// No write that was torn looks so: somebody may have been promised what was there.
+/// A torn write cannot produce these patterns, and the damaged record may have been acknowledged.
 #[test]
 fn bad_length_or_checksum_with_trailing_data_in_the_last_record_is_corruption() {
     check(
@@ -162,10 +163,10 @@ fn bad_length_or_checksum_with_trailing_data_in_the_last_record_is_corruption() 
     check("last checksum, and more behind it", more, CorruptIn(LOG4));
 }
 
-/// It may have been acknowledged, and this may be the only copy among the servers that elect next.
+/// The record may have been acknowledged, and this may be its only copy among the voters of the next election.
 #[test]
 fn bit_flip_in_the_last_log_record_is_corruption_and_not_a_torn_write() {
-    // Alone in its file or not, with preallocation or not, in our file or in one of Apache's.
+    // Vary whether the record is alone in its file, whether the file is preallocated, and whether Apache wrote it.
     for (last, padding, of_apache) in [
         (0, 0, false),
         (2, 9000, false),
@@ -363,8 +364,8 @@ fn damaged_snapshot_fails_recovery_unless_an_older_one_and_the_log_cover_it() {
     check("temporary", tmp, Good(6, false));
 }
 
-/// Starts after a change of one file: no panic, no other history than a beginning of the true one with
-/// at least `least` records; a refusal names the file.
+/// Runs recovery after `change` has edited one file. Recovery must either return a prefix of the true history with at
+/// least `least` records, or fail with an error that names the file.
 #[track_caller]
 fn harmless(name: &str, path: &'static str, change: impl FnOnce(&mut Vec<u8>), least: usize) {
     let fs = disk();
@@ -377,7 +378,7 @@ fn harmless(name: &str, path: &'static str, change: impl FnOnce(&mut Vec<u8>), l
             assert!(history.len() >= least, "{path}: {name}: {history:?}");
         }
         Err(StorageError::Corrupt { file, .. }) => {
-            // A cut of the earlier log shows as a hole before the next one.
+            // A truncation of the earlier log is reported as a gap before the next log, so the error may name that one.
             let named = file.to_str() == Some(path) || path == LOG1;
             assert!(named, "{path}: {name}: {}", file.display());
             assert_eq!(
@@ -401,7 +402,7 @@ fn any_bit_flip_or_truncation_of_a_log_or_snapshot_is_detected_or_harmless() {
                 |d| d[at] ^= 1 << (at % 8),
                 6,
             );
-            // What a cut of the last log takes is as if it had never been written.
+            // Records that are cut off the last log look as if they had never been written.
             let least = if path == LOG4 { 3 } else { 6 };
             harmless(&format!("cut to {at}"), path, |d| d.truncate(at), least);
         }
@@ -446,7 +447,7 @@ fn any_bit_flip_or_truncation_of_identity_or_epoch_files_is_detected_or_harmless
                     let accepted = found.accepted_epoch;
                     assert!(accepted >= Some(Epoch(12)), "{path}: {text:?}");
                 }
-                // The two epochs are judged together: either may be the one that is named.
+                // The two epoch files are validated against each other, so the error may name either.
                 Err(error) => {
                     let said = error.to_string();
                     let named = said.contains(path) || path == CURRENT && said.contains(ACCEPTED);
@@ -524,7 +525,7 @@ fn zeroed_sector_is_a_torn_write_only_near_the_end_of_the_log() {
             Err(StorageError::Corrupt { .. }) => assert!(!torn, "{sector}"),
             Err(e) => panic!("{sector}: {e}"),
         }
-        // A wrong bit is damage everywhere.
+        // A flipped bit counts as corruption in every sector.
         let mut data = good.clone();
         data[(sector - 1) * 512 + 100] ^= 1;
         fs.put(LOG1, &data);

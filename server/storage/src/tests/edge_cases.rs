@@ -29,7 +29,7 @@ fn txn_of_maximum_length_is_recovered_and_a_longer_one_is_rejected() {
     assert_eq!(start(&fs, config()).unwrap().2, [z(1, 1), z(1, 2)]);
 }
 
-/// Older servers of Apache's list no nodes where a session ends.
+/// Older Apache servers write a `closeSession` without a body, because they do not list the session's ephemeral nodes.
 #[test]
 fn txn_without_a_body_is_recovered_and_damage_before_it_is_reported_as_corruption() {
     let fs = MemFs::default();
@@ -44,7 +44,7 @@ fn txn_without_a_body_is_recovered_and_damage_before_it_is_reported_as_corruptio
     storage.flush().unwrap();
     drop(storage);
     assert_eq!(start(&fs, config()).unwrap().2, [z(1, 1), z(1, 2)]);
-    // It stands behind damage, which is no torn write for that.
+    // Zero the first record. The valid record after it shows that this is corruption and not a torn write.
     let mut raw = fs.get(LOG);
     raw[8..16 + 13 + first.len()].fill(0);
     fs.put(LOG, &raw);
@@ -68,7 +68,7 @@ fn recovery_discards_a_large_last_txn_with_a_zeroed_middle_as_a_torn_write() {
     assert!(found.torn_tail.is_some());
 }
 
-/// The second of three records lost its beginning, and the first is wrong in one bit.
+/// The second of three records has lost its first sector, and the first record has a flipped bit.
 #[test]
 fn bit_flip_before_a_torn_sector_is_still_corruption() {
     let fs = MemFs::default();
@@ -98,7 +98,7 @@ fn log_file_is_preallocated_in_fixed_steps_before_it_fills() {
         storage.flush().unwrap();
         let len = fs.get(LOG).len() as u64;
         let free = len - storage.log_file_len();
-        // A page is left when the next part is reserved.
+        // The file is extended while at least one page of preallocated space is left.
         assert!(free > 4096 && free <= 4096 + step, "{n}: {free}");
         lengths.push(len);
     }
@@ -108,7 +108,7 @@ fn log_file_is_preallocated_in_fixed_steps_before_it_fills() {
     assert!(lengths.len() as u64 <= written + 2, "{lengths:?}");
 }
 
-/// A log whose only record ends at this offset.
+/// Writes a log whose only record ends at the offset `end`.
 fn log_that_ends_at(fs: &MemFs, end: usize) -> Storage<MemFs> {
     let (mut storage, ..) = start(fs, config()).unwrap();
     let frame = txn(z(1, 1), 0).len() + 13;
@@ -157,7 +157,7 @@ fn torn_batch_is_truncated_regardless_of_its_length() {
         log_that_ends_at(&fs, 512);
         let mut raw = vec![0; 512 + reach];
         raw[..512].copy_from_slice(&fs.get(LOG)[..512]);
-        // The beginning of a record whose other sectors are lost.
+        // Write the header of a record whose other sectors are lost.
         raw[519] = 1;
         raw[520..524].copy_from_slice(&2000_u32.to_be_bytes());
         raw[511 + reach] = 1;
@@ -232,7 +232,7 @@ fn data_dir_may_be_a_relative_or_empty_path() {
     }
 }
 
-/// A snapshot with these sections behind the tree, as the settings of an Apache server have it.
+/// Builds a snapshot file with the optional trailer sections (digest and last zxid) that Apache writes depending on its settings.
 fn snapshot(tree: &[u8], digest: Option<(i32, Zxid, u64)>, last: Option<Zxid>) -> Vec<u8> {
     let mut file = HEADER.to_vec();
     file.extend_from_slice(tree);
@@ -275,7 +275,7 @@ fn snapshot_trailer_sections_are_each_optional() {
             assert_eq!(read(&file).unwrap(), expected);
             for cut in 1..=file.len() - HEADER.len() - tree.len() {
                 let left = read(&file[..file.len() - cut]);
-                // Without its last sections a file is one that never had them.
+                // A file that is cut exactly at a section boundary is a valid snapshot without the optional sections.
                 assert!(left.is_err() || matches!(cut, 21 | 33 | 54), "{cut}");
             }
             let more = [file.as_slice(), &[0]].concat();
@@ -284,7 +284,7 @@ fn snapshot_trailer_sections_are_each_optional() {
     }
 }
 
-/// Files are read in parts, and the end of one may stand anywhere in what follows the tree.
+/// Snapshots are read in chunks, and a chunk may end anywhere within the trailer.
 #[test]
 fn snapshot_trailer_is_parsed_across_any_read_buffer_boundary() {
     for len in 8140..8200 {
@@ -314,7 +314,7 @@ fn recovery_discards_a_torn_record_right_after_the_synced_offset_in_the_log_head
     const PAGE: usize = 4096;
     let fs = MemFs::default();
     let (mut storage, ..) = start(&fs, config()).unwrap();
-    // The header of the file, and what a record adds to its transaction.
+    // Subtract the file header (16 bytes) and the framing of a record (13 bytes).
     let fills_the_page = PAGE - 16 - 13 - txn(z(1, 1), 0).len();
     for (n, len) in [(1, fills_the_page), (2, 1000), (3, 1000)] {
         storage.append(z(1, n), &txn(z(1, n), len)).unwrap();

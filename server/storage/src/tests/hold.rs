@@ -1,4 +1,4 @@
-//! Tests that a purge hold keeps files, and that it never costs the server its space.
+//! Tests that a purge hold keeps files from being purged, but never lets the server run out of disk space.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn oldest_after(storage: &mut Storage<MemFs>, counters: RangeInclusive<u32>) -> 
     snapshots.pop().unwrap().zxid.counter()
 }
 
-/// A server at transaction 9 that retains two snapshots, and has a hold at 2.
+/// Returns a storage at transaction 9 that retains two snapshots, and has a purge hold at transaction 2.
 fn held() -> (MemFs, Storage<MemFs>) {
     let fs = MemFs::default();
     fs.mount(Path::new("/data"), 1 << 30);

@@ -32,7 +32,7 @@ fn written() -> (tempfile::TempDir, PathBuf) {
     (dir, version_dir)
 }
 
-/// All records that can be distinguished, and where the next one would begin.
+/// Returns all records of a log that can be delimited, and the offset after the last one.
 fn records(path: &Path) -> (Vec<RawRecord>, u64) {
     let mut log = RawLog::open(path).unwrap();
     let mut found = Vec::new();
@@ -145,7 +145,7 @@ fn read_snapshot_reports_the_same_item_offsets_for_plain_and_gzip_files() {
         places[0] == 16 && places.is_sorted_by(|a, b| a < b),
         "{places:?}"
     );
-    // Whoever looks at the pieces may find one of them wrong.
+    // If the callback rejects an item, the error has that item's offset.
     let refused = read_snapshot(&plain, &mut |at, _| match at == places[1] {
         true => Err("odd".to_owned()),
         false => Ok(()),

@@ -18,7 +18,7 @@ fn three() -> Vec<Zxid> {
     (1..=3).map(|n| z(1, n)).collect()
 }
 
-/// The state of a leader takes the place of what is there, whose log is set aside, and the server goes on from it.
+/// Installs a leader's snapshot. Checks that the old log is set aside unchanged, and that recovery continues from the snapshot.
 #[track_caller]
 fn check_replaced(fs: &MemFs, mut storage: Storage<MemFs>, history: &[Zxid], before: &[u8]) {
     storage
@@ -55,7 +55,7 @@ fn damaged_log_is_left_untouched_until_a_leaders_snapshot_replaces_it() {
     check_replaced(&fs, storage, &history, &before);
 }
 
-/// The leader may be where the damaged snapshot was to be.
+/// The leader's snapshot can have the same zxid, and so the same file name, as the damaged one.
 #[test]
 fn damaged_snapshot_is_archived_when_one_with_the_same_name_is_installed() {
     let fs = super::damage::disk();
@@ -84,7 +84,7 @@ fn data_flagged_as_diverged_fails_recovery_after_a_kill_until_a_snapshot_replace
     log(&mut storage, &three());
     let before = fs.get(LOG);
     storage.mark_diverged().unwrap();
-    // Killed here: nothing of a leader has come.
+    // Kill the process before a leader's snapshot has arrived.
     drop(storage);
 
     for _ in 0..2 {
@@ -103,7 +103,7 @@ fn data_flagged_as_diverged_fails_recovery_after_a_kill_until_a_snapshot_replace
     check_replaced(&fs, storage, &history, &before);
 }
 
-/// What is behind the last transaction of a learner, which the log has.
+/// Returns the zxids that follow `zxid` in the log, or `None` if no DIFF is possible. The log must contain `zxid`.
 fn asked(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<Vec<Zxid>> {
     let (common, all) = behind(storage, zxid)?;
     assert_eq!(common, zxid);
@@ -198,7 +198,7 @@ fn log_diff_is_served_only_up_to_the_configured_fraction_of_the_snapshot_size() 
     assert_eq!(asked(&mut storage, z(1, 1)), None, "three are too much");
 }
 
-/// Apache leaves its log where it was when a snapshot of its leader comes (ZOOKEEPER-2846).
+/// Apache keeps its old log when it receives a snapshot from its leader, which leaves a gap (ZOOKEEPER-2846).
 #[test]
 fn no_log_diff_across_a_gap_in_the_log() {
     let config = StorageConfig {
@@ -220,7 +220,7 @@ fn no_log_diff_across_a_gap_in_the_log() {
     }
     let (mut storage, ..) = start(&fs, config.clone()).unwrap();
     assert_eq!(asked(&mut storage, z(1, 3)), None);
-    // A snapshot of its own is no hole.
+    // A snapshot that the server took itself leaves no gap in the log.
     let fs = super::damage::disk();
     let (mut storage, ..) = start(&fs, config).unwrap();
     let behind: Vec<_> = (3..=6).map(|n| z(1, n)).collect();

@@ -6,7 +6,7 @@ use crate::{SnapshotOutcome, StorageConfig};
 
 const DIR: &str = "/data/version-2";
 
-/// Keeps so many snapshots, the new one of six transactions among them, where these are there as well.
+/// Adds the files `others` and writes a snapshot at transaction 6. Checks which files the purge keeps with `snap_retain`.
 #[track_caller]
 fn check(snap_retain: usize, others: &[(&str, &[u8])], expected: &[&str]) {
     let fs = disk();

@@ -7,7 +7,7 @@ use super::{History, config, log, start, z};
 use crate::mem_fs::MemFs;
 use crate::{Storage, StorageConfig, StorageError};
 
-/// Lets each read fail in turn: what is done must say so, and change nothing.
+/// Makes each read of `act` fail in turn. `act` must return that I/O error and leave the disk unchanged.
 #[track_caller]
 fn each_read_fails<T>(
     prepare: impl Fn() -> (MemFs, T),
@@ -70,7 +70,7 @@ fn read_error_during_truncation_is_returned_instead_of_need_snapshot() {
         let (storage, ..) = start(&fs, config()).unwrap();
         (fs, storage)
     };
-    // To where it ends anyway: nothing changes.
+    // Truncate to the current end of the log, so that even a successful call changes nothing on disk.
     each_read_fails(started, |_, mut storage| {
         storage.truncate_log(z(1, 6), true).map(drop)
     });

@@ -424,7 +424,7 @@ fn truncation_inside_a_fuzzy_snapshots_range_discards_that_snapshot() {
     let mut storage = started(&fs);
     let all = [z(1, 1), z(1, 2), z(1, 3)];
     log(&mut storage, &all);
-    // Named after 2, and its end says that 3 went into it while it was written.
+    // A fuzzy snapshot: it is named after transaction 2, but its trailer shows that it includes transaction 3.
     let job = storage
         .snapshot_job(z(1, 2), [body(&all)], (z(1, 3), 9))
         .unwrap();

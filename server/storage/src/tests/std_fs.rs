@@ -18,7 +18,7 @@ fn only_enoent_counts_as_a_missing_file() {
     assert_eq!(StdFs.len(&missing).unwrap(), None);
     assert!(StdFs.is_dir(dir.path()).unwrap());
     assert!(!StdFs.is_dir(&file).unwrap() && !StdFs.is_dir(&missing).unwrap());
-    // What cannot be looked at may well be there.
+    // A path that cannot be inspected must be an error, and must not be reported as missing.
     let below = file.join("below");
     assert!(StdFs.len(&below).is_err() && StdFs.is_dir(&below).is_err());
     assert_eq!(StdFs.list(dir.path()).unwrap(), ["file"]);
@@ -37,11 +37,11 @@ fn os_errors_are_propagated_except_not_found_on_remove_and_read() {
     assert!(durable::remove(&StdFs, &file).is_ok() && !file.exists());
     assert!(durable::remove(&StdFs, &missing).is_ok());
     assert!(durable::remove(&StdFs, dir.path()).is_err());
-    // A file that cannot be opened may well have something to say.
+    // A file that cannot be opened must be an error, and must not be reported as missing.
     let below = Path::new("/dev/null/below");
     assert!(durable::read_bytes(&StdFs, below, 9).is_err());
     assert_eq!(durable::read_bytes(&StdFs, &missing, 9).unwrap(), None);
-    // No disk is behind it, and the system says so.
+    // An fsync of `/dev/null` fails, and the error must be propagated.
     let mut nowhere = File::open("/dev/null").unwrap();
     assert!(FsFile::sync(&mut nowhere).is_err());
 }
@@ -81,7 +81,7 @@ fn fill_retries_interrupted_reads_and_returns_other_errors() {
     assert!(fill(&mut fails, &mut out).is_err());
 }
 
-/// Even root cannot enter a file.
+/// Uses a regular file in place of a directory, so that the check also fails for root.
 #[test]
 fn check_writable_on_a_regular_file_fails_with_permission_denied() {
     let file = tempfile::NamedTempFile::new().unwrap();

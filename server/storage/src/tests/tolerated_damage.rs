@@ -52,7 +52,7 @@ fn damaged_snapshot_newer_than_the_log_fails_recovery() {
             .unwrap()
     };
     let mut job = job_of(&[six(), vec![z(1, 7)]].concat());
-    // Its end may tell of an earlier one.
+    // The trailer may name an earlier zxid than the file name does.
     job.sections.digest.0 = z(1, 3);
     job.run().unwrap();
     flip(&fs, &format!("{DIR}/snapshot.100000007"), 50);
@@ -63,7 +63,7 @@ fn damaged_snapshot_newer_than_the_log_fails_recovery() {
     assert_eq!(fs.all(), before);
 }
 
-/// A leader of Apache's names its first snapshot after its epoch; what it holds stands at its end.
+/// An Apache leader names its first snapshot after its new epoch. Only the trailer shows the last transaction in it.
 #[test]
 fn damaged_epoch_start_snapshot_is_skipped_only_if_the_log_covers_it() {
     for (held, is_enough) in [(z(1, 6), true), (z(1, 7), false), (Zxid::ZERO, false)] {
@@ -170,7 +170,7 @@ fn recovery_without_a_snapshot_needs_trust_empty_and_a_complete_log() {
     assert!(start(&MemFs::default(), trusting).unwrap().1.empty);
 }
 
-/// Apache does not sync it: after a power loss soon after the first start the log may be all there is.
+/// Apache does not sync `snapshot.0`, so only the log may survive a power loss soon after the first start.
 #[test]
 fn incomplete_initial_snapshot_is_treated_as_the_empty_tree() {
     for left in [&b""[..], b"ZKSN", &[0; 478]] {
@@ -186,7 +186,7 @@ fn incomplete_initial_snapshot_is_treated_as_the_empty_tree() {
         let (mut storage, _, _) = start(&fs, config()).unwrap();
         log(&mut storage, &[z(1, 1)]);
     }
-    // A longer one has held something.
+    // A zeroed file that is longer than the snapshot of an empty tree must have held data.
     let fs = MemFs::default();
     fs.put(SNAP0, &[0; 479]);
     assert!(start(&fs, config()).is_err());
@@ -262,11 +262,11 @@ fn rejected_or_out_of_order_txn_is_reported_with_file_and_offset() {
             other => panic!("{other:?}"),
         }
     };
-    // The place behind it.
+    // If the sink rejects a transaction, the error has the offset just after that record.
     let log4 = format!("{DIR}/log.100000004");
     let place = |n| (PathBuf::from(&log4), record(n) as u64);
     assert_eq!(refusal(disk(), z(1, 5)), place(2));
-    // A record that belongs elsewhere, at its place.
+    // If a record is out of order, the error has the offset of that record.
     let fs = disk();
     let mut twice = fs.get(&log4);
     let second = twice[record(1)..record(2)].to_vec();

@@ -1,4 +1,4 @@
-//! Tests early purges, checkpoints and the reserve on a finite volume.
+//! Tests early purges, checkpoints and the reserved free space on a volume of limited size.
 
 use std::path::Path;
 

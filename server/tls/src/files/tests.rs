@@ -258,7 +258,7 @@ fn key_store_password_file_is_accepted_with_bom_utf16_or_trailing_newline() {
         (b"\xef\xbb\xbfchangeit\n", true),
         (&wide, true),
         (b"changed it\n", false),
-        // A blank may be a part of it.
+        // A trailing space counts as part of the password.
         (b"changeit \n", false),
     ] {
         std::fs::write(password.path(), text).unwrap();

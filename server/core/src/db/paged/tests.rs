@@ -175,7 +175,7 @@ fn pages(tree: &Subtree) -> usize {
     }
 }
 
-/// How much of its memory a map of so many entries uses, percent.
+/// Returns the average fill level of the map's leaf pages, in percent.
 fn filled(map: &PagedMap) -> usize {
     fn traverse(tree: &Subtree, sizes: &mut Vec<usize>) {
         match tree {
@@ -194,7 +194,7 @@ fn filled(map: &PagedMap) -> usize {
 #[test]
 fn sequential_inserts_and_updates_keep_pages_over_75_percent_full() {
     let mut map = PagedMap::default();
-    // In the middle of others, as the children of one node are.
+    // Insert the sequential keys between other keys, as happens with the children of one znode.
     for n in 0..20_000 {
         assert!(map.insert(
             format!("/a/{:05}", n * 7_919 % 20_000).as_bytes(),

@@ -1,4 +1,4 @@
-//! The tables of cases for the rules of eligibility.
+//! Table-driven tests of the rules that decide whether a server may vote and lead.
 
 use super::*;
 use crate::ensemble::tests::members;
@@ -20,7 +20,7 @@ fn vote(sid: i64, epoch: u32, zxid: Zxid) -> Vote {
     }
 }
 
-/// Voter 1, which has begun epoch 5. Its log ends with transaction 9 of epoch 4, and transaction 7 is committed.
+/// Returns voter 1 with a complete history, in epoch 5. Its log ends at zxid 4:9, and is committed up to 4:7.
 fn whole() -> VoterState {
     VoterState {
         sid: Sid(1),
@@ -140,7 +140,7 @@ fn voters(letters: &str) -> (Ensemble, impl Fn(Sid) -> char) {
 
 #[test]
 fn answers_are_conclusive_from_a_quorum_of_witnesses_or_all_voters_or_with_a_new_voter() {
-    // W is a witness, N a new voter, L a voter that has lost data, and a dot has not answered.
+    // W is a voter with a complete history, N a new voter, L a voter that has lost data, and a dot a voter that has not answered.
     for (letters, expected) in [
         ("WW.", true),
         ("WL.", false),
@@ -165,7 +165,7 @@ fn answers_are_conclusive_from_a_quorum_of_witnesses_or_all_voters_or_with_a_new
 
 #[test]
 fn voter_that_lost_data_begins_an_epoch_after_a_witness_in_every_quorum_or_after_all_witnesses() {
-    // B is a witness that has begun the epoch, and L has lost data.
+    // B is a voter with a complete history that has begun the epoch, and L is a voter that has lost data.
     for (letters, expected) in [
         ("BBL", true),
         ("B.L", false),

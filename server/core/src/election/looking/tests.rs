@@ -197,7 +197,7 @@ fn following_votes_count_only_with_matching_leader_and_epoch_in_any_round() {
     b.hear(3, ServerState::Following, vote(5, 9, 2), 7);
     b.hear(4, ServerState::Following, vote(2, 9, 3), 7);
     assert_eq!(b.hear(5, ServerState::Leading, leads, 7), None);
-    // Who came later was in another round, and knows another end of the history.
+    // A follower that joined the leader later reports another round and another zxid. Its vote still counts.
     let joined = b.hear(3, ServerState::Following, vote(5, 12, 3), 8);
     assert_eq!(Fixture::leader(joined), Some(5));
 }
@@ -225,7 +225,7 @@ fn only_a_looking_notification_with_a_higher_round_advances_the_round() {
     assert_eq!(b.looking.round(), Round(7), "that one is over");
 }
 
-/// Three voters, of whom the first looks, and a config is proposed by which the fourth gets a vote.
+/// Returns server 1 of three voters in an election, with an uncommitted reconfiguration that adds voter 4.
 fn with_joining_voter() -> Fixture {
     let mut b = Fixture::new(3, vote(1, 5, 1));
     let next = crate::ensemble::tests::members(&[1, 2, 3, 4], 7);
@@ -233,7 +233,7 @@ fn with_joining_voter() -> Fixture {
     b
 }
 
-/// All have to take the same rounds for it, whatever release they are of.
+/// Servers of all releases must agree on the rounds in which such a voter is electable.
 #[test]
 fn voter_added_by_an_uncommitted_reconfig_is_electable_only_in_even_rounds() {
     let joining = vote(4, 9, 2);

@@ -110,7 +110,7 @@ impl Fixture {
         body
     }
 
-    /// Applies the oldest that were prepared, checking each digest.
+    /// Applies the oldest `count` prepared transactions, and checks the digest of each.
     fn apply_some(&mut self, count: usize) {
         for txn in self.queued.drain(..count) {
             self.db.apply(&txn, &mut Vec::new());
@@ -119,7 +119,7 @@ impl Fixture {
         }
     }
 
-    /// Applies all that was prepared.
+    /// Applies all prepared transactions.
     fn apply(&mut self) {
         self.apply_some(self.queued.len());
         assert_eq!(self.out.digest(), self.db.digest());
@@ -304,7 +304,7 @@ fn failed_multi_is_rolled_back_and_consumes_no_sequence_numbers() {
             }
         })
         .collect();
-    // /zookeeper does not count: it was not created by a transaction.
+    // The sequence numbers start at 0, because `/zookeeper` was not created by a transaction.
     assert_eq!(paths, ["/q0000000000", "/q0000000001"]);
     let steps = vec![
         MultiOp::Create {

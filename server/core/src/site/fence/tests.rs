@@ -9,8 +9,8 @@ const PENDING: &str = "final=a registry=r id=9 voters=9 config=1000500000000 epo
 const RECOVERED: &str =
     "final=a registry=r id=1 voters=1 config=1000500000000 epoch=65542 forced=65542";
 
-/// Returns the outcome for the server `own` after it has heard `others` in each of two rounds. A server that serves has
-/// an open fence at first. The word `unsigned` marks a statement without a signature.
+/// Returns the decision of the site server `own` after it has received the status of `others` in each of two rounds.
+/// A server that serves starts unfenced. The word `unsigned` marks a status without a signature.
 fn outcome(own: &str, others: &[&str]) -> &'static str {
     let own = standing(own);
     let mut fence = Fence::new(Some(ROUND_MS), own.has_yielded, Mono::from_ms(0));
@@ -147,7 +147,7 @@ fn newer_config_is_adopted_only_from_a_server_of_the_same_ensemble() {
     for identity in ["", "final=b restore=65541", "registry=s"] {
         check((EAST, "serves"), &[(restored, identity)], "runs");
     }
-    // An earlier release reports no timeline.
+    // An earlier release reports no timeline (the lineage and the forks of its history).
     let released = "id=9 voters=9 config=1000500000000 registry=r serves";
     check((EAST, "serves"), &[(released, "")], "superseded");
 }

@@ -10,7 +10,7 @@ fn is_clean(table: &WatchTable) -> bool {
     empty && table.derived.len == 0 && table.derived.bytes == 0 && table.derived.recursive == 0
 }
 
-/// What the entries that are there add up to.
+/// Recomputes the table's memory usage from its entries.
 fn added_up(table: &WatchTable) -> u64 {
     let paths: u64 = table.by_path.keys().map(|path| path_bytes(path)).sum();
     let watchers: usize = table.derived.by_conn.values().map(BTreeSet::len).sum();

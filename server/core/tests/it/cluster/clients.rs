@@ -8,7 +8,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Sid, Xid};
 
 impl Cluster {
-    /// A client connects to `sid`, with an old session if given; gives the connection's number.
+    /// Connects a client to server `sid`, resuming the session `old` if given. Returns the connection id and the response.
     pub(crate) fn connect(
         &mut self,
         sid: i64,
@@ -24,7 +24,7 @@ impl Cluster {
         (conn, ConnectResponse::decode(frame).unwrap())
     }
 
-    /// The same, but nothing becomes of it yet.
+    /// Like [`Self::connect`], but does not deliver the resulting messages between servers yet.
     pub(crate) fn begin_to_connect(&mut self, sid: i64, old: Option<&ConnectResponse>) -> ConnId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
@@ -54,19 +54,19 @@ impl Cluster {
         self.give_frame(sid, conn, frame);
     }
 
-    /// Gives a server what its shell made of a frame.
+    /// Passes a decoded client frame to server `sid`, and delivers all resulting messages.
     pub(crate) fn give_frame(&mut self, sid: i64, conn: ConnId, frame: ClientFrame) {
         self.give(Sid(sid), Input::ClientFrame { conn, frame });
         self.settle();
     }
 
-    /// A client closes its connection.
+    /// Closes a connection from the client's side.
     pub(crate) fn leave(&mut self, sid: i64, conn: ConnId) {
         self.give(Sid(sid), Input::ClientClosed { conn });
         self.settle();
     }
 
-    /// Sends requests at once, before anything becomes of the first of them.
+    /// Pipelines requests: the server receives all of them before any message between servers is delivered.
     pub(crate) fn send_all(
         &mut self,
         sid: i64,
@@ -77,7 +77,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// The same, but nothing becomes of them yet.
+    /// Like [`Self::send_all`], but does not deliver the resulting messages between servers yet.
     pub(crate) fn begin_to_send(
         &mut self,
         sid: i64,
@@ -91,7 +91,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a request and goes on only until somebody has said `until`.
+    /// Sends a request, and delivers messages only until a new line of the trace contains `until`.
     pub(crate) fn send_until(
         &mut self,
         sid: i64,
@@ -109,7 +109,7 @@ impl Cluster {
         }
     }
 
-    /// Writes a whole frame unless the socket is blocked, and reports that as a shell does.
+    /// Writes a whole frame unless the socket is blocked, and reports the progress to the core as the real socket task does.
     pub(super) fn write_to_socket(&mut self, sid: Sid, conn: ConnId, frame: &ReplyFrame) {
         if self.blocked_sockets.contains(&conn) {
             return;
@@ -128,7 +128,7 @@ impl Cluster {
         self.inbox.remove(&conn).unwrap_or_default()
     }
 
-    /// Headers of the frames that came, with their zxids.
+    /// Takes the frames that the client has received, and returns the xid, zxid and error code of each.
     pub(crate) fn full_headers(&mut self, conn: ConnId) -> Vec<(i32, u64, i32)> {
         self.take(conn)
             .into_iter()
@@ -142,7 +142,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Headers of the frames that came, (xid, err).
+    /// Takes the frames that the client has received, and returns the xid and error code of each.
     pub(crate) fn headers(&mut self, conn: ConnId) -> Vec<(i32, i32)> {
         self.take(conn)
             .into_iter()

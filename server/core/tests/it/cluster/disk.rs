@@ -28,7 +28,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// The directory that a restore makes from a backup of this disk which ends at `time_ms`.
+    /// Returns the disk that a restore would create from a backup of this disk that ends at `time_ms`.
     pub(crate) fn restored(mut self, time_ms: i64) -> Self {
         let db = self.recover(true).database;
         let epoch = restored_epoch(db.last_applied()).unwrap();
@@ -39,7 +39,8 @@ impl Disk {
         self
     }
 
-    /// This disk after a program without timelines has extended its log to that of `later`.
+    /// Returns this disk with the log of `later`, as if Apache or an earlier release had appended to
+    /// the log without updating the timeline.
     pub(crate) fn with_log_of(self, later: Self) -> Self {
         Self {
             log: later.log,
@@ -47,7 +48,7 @@ impl Disk {
         }
     }
 
-    /// The same data in one snapshot, from which a leader cannot send a DIFF.
+    /// Returns this disk with its log folded into one snapshot, so that a leader cannot send a DIFF from it.
     pub(crate) fn compacted(self) -> Self {
         let db = self.recover(true).database;
         Self {
@@ -57,7 +58,7 @@ impl Disk {
         }
     }
 
-    /// The same data as Apache or an earlier release leaves it: without a mark and a timeline.
+    /// Returns this disk as Apache or an earlier release would leave it: without a recorded commit point and without a timeline.
     pub(crate) fn unmarked(self) -> Self {
         Self {
             committed: Zxid::ZERO,
@@ -166,7 +167,7 @@ impl Disk {
     }
 }
 
-/// A snapshot of a state, as files and learners get it.
+/// Serializes `state` as the body of a snapshot.
 pub(crate) fn body_of(state: &Database) -> Bytes {
     Bytes::from(state.snapshot().collect::<Vec<_>>().concat())
 }

@@ -29,7 +29,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// Nobody reaches a server, and it notices nothing of the time until it is back.
+    /// Partitions server `sid` from the others, and freezes its timers until [`Self::back`].
     pub(crate) fn cut_off(&mut self, sid: i64) {
         let member = self.members.get_mut(&Sid(sid)).unwrap();
         let peer = member.peer.take();
@@ -37,7 +37,7 @@ impl Cluster {
         self.kill(sid);
     }
 
-    /// A server that was cut off is back: as what it was, with its clients, and without any connection to others.
+    /// Ends [`Self::cut_off`]: the server resumes with its old state and its clients, but without connections to other servers.
     pub(crate) fn back(&mut self, sid: i64) {
         let member = self.members.get_mut(&Sid(sid)).unwrap();
         member.peer = member.cut_off.take();
@@ -82,24 +82,24 @@ impl Cluster {
         self.links.iter().any(|link| link.0 == Sid(learner))
     }
 
-    /// The disk of a server completes nothing from now on.
+    /// Hangs the disk of server `sid`: no operation completes until [`Self::heal_disk`].
     pub(crate) fn hang_disk(&mut self, sid: i64) {
         self.hung_disks.insert(Sid(sid), Vec::new());
     }
 
-    /// The disk completes what has waited.
+    /// Ends a disk hang, and completes the pending operations.
     pub(crate) fn heal_disk(&mut self, sid: i64) {
         for (seq, op) in self.hung_disks.remove(&Sid(sid)).unwrap() {
             self.write(Sid(sid), seq, op);
         }
     }
 
-    /// A server that stopped loses its disk.
+    /// Erases the disk of a stopped server.
     pub(crate) fn wipe(&mut self, sid: i64) {
         self.members.get_mut(&Sid(sid)).unwrap().disk = Disk::default();
     }
 
-    /// A server that stopped finds other data in its log.
+    /// Replaces the bytes `from` by `to` in the log of a stopped server. Exactly one transaction must contain them.
     pub(crate) fn change_log(&mut self, sid: i64, from: &[u8], to: &[u8]) {
         let log = &mut self.members.get_mut(&Sid(sid)).unwrap().disk.log;
         let mut changed = 0;
@@ -115,12 +115,12 @@ impl Cluster {
         assert_eq!(changed, 1);
     }
 
-    /// A copy of the disk of a server.
+    /// Returns a copy of the disk of server `sid`.
     pub(crate) fn disk(&self, sid: i64) -> Disk {
         self.members[&Sid(sid)].disk.clone()
     }
 
-    /// A server that stopped gets a disk of earlier times.
+    /// Replaces the disk of a stopped server, for example by an earlier copy.
     pub(crate) fn put_disk(&mut self, sid: i64, disk: Disk) {
         self.members.get_mut(&Sid(sid)).unwrap().disk = disk;
     }

@@ -12,7 +12,7 @@ use super::{Cluster, body_of, load};
 /// Maximum virtual time that `run_until` waits for its condition, in milliseconds.
 const WAIT_TIMEOUT_MS: u64 = 60_000;
 
-/// The connection between servers that something came over.
+/// Returns the quorum link over which `input` arrives, if it is a packet or a snapshot.
 fn link_of(input: &Input) -> Option<LinkId> {
     if let Input::LearnerPacket { link, .. }
     | Input::LeaderPacket { link, .. }
@@ -25,7 +25,7 @@ fn link_of(input: &Input) -> Option<LinkId> {
 }
 
 impl Cluster {
-    /// What happens next, and to whom.
+    /// Returns the next queued input and the id of the server that will receive it.
     pub(crate) fn next(&self) -> Option<(i64, &Input)> {
         self.queue.front().map(|(to, input)| (to.0, input))
     }
@@ -40,11 +40,11 @@ impl Cluster {
         self.give(to, input);
     }
 
-    /// Lets things happen, one by one, until `is_it` says that the moment has come.
+    /// Delivers inputs and fires timers one at a time until `is_reached` returns true.
     #[track_caller]
-    pub(crate) fn run_until(&mut self, is_it: impl Fn(&Self) -> bool) {
+    pub(crate) fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
         let end = self.now_ms + WAIT_TIMEOUT_MS;
-        while !is_it(self) {
+        while !is_reached(self) {
             self.dial();
             if let Some((to, input)) = self.queue.pop_front() {
                 self.give(to, input);
@@ -55,7 +55,7 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass while each message takes a millisecond: whoever tries again at once would stop the clock else.
+    /// Runs for `ms`, with each message taking a millisecond. Otherwise a server that retries immediately would stop virtual time.
     pub(crate) fn run_slowly(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while self.now_ms < end {
@@ -70,7 +70,7 @@ impl Cluster {
         }
     }
 
-    /// A member stands still: what comes for it waits, and it notices nothing of the time.
+    /// Pauses a member, like SIGSTOP: its inputs queue up, and its timers do not fire.
     pub(crate) fn pause(&mut self, sid: i64) {
         let sid = Sid(sid);
         let member = self.members.get_mut(&sid).unwrap();
@@ -78,7 +78,7 @@ impl Cluster {
         self.paused.insert(sid, VecDeque::new());
     }
 
-    /// It goes on, with what `change` makes of what came meanwhile.
+    /// Resumes a paused member. `change` may first drop, reorder or edit the inputs that have queued up.
     pub(crate) fn resume(&mut self, sid: i64, change: impl FnOnce(&mut VecDeque<Input>)) {
         let sid = Sid(sid);
         let member = self.members.get_mut(&sid).unwrap();
@@ -91,7 +91,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// The state of a member, under the name of an earlier transaction.
+    /// Returns the current state of a member labelled with the earlier `zxid`, like a fuzzy snapshot.
     pub(crate) fn state_as_of(&self, sid: i64, zxid: Zxid) -> Box<Database> {
         let peer = self.members[&Sid(sid)].peer.as_ref().unwrap();
         let mut builder = RecoveryBuilder::new();
@@ -99,7 +99,7 @@ impl Cluster {
         builder.into_database().unwrap()
     }
 
-    /// These lose their power at the same moment: what is on its way to them is lost, what they said is not.
+    /// Cuts the power of the servers `sids` at once. Messages in flight to them are lost, but those from them are still delivered.
     pub(crate) fn power_fails(&mut self, sids: &[i64]) {
         self.queue.retain(|(to, _)| !sids.contains(&to.0));
         for sid in sids {
@@ -113,8 +113,8 @@ impl Cluster {
         }
     }
 
-    /// The connection of a learner to its leader breaks, with what was on its way over it; both hear of that before
-    /// anything else.
+    /// Breaks a learner's connection to its leader, and drops the packets in flight on it. Both ends
+    /// get the close as their next input.
     pub(crate) fn link_breaks(&mut self, learner: i64) {
         let at = self.links.iter().position(|link| link.0 == Sid(learner));
         let (learner, a, leader, b) = self.links.remove(at.unwrap());
@@ -128,23 +128,23 @@ impl Cluster {
         self.queue.push_front((learner, closed(a)));
     }
 
-    /// The epoch that a member has promised, as its disk has it.
+    /// Returns the `acceptedEpoch` on the disk of a member.
     pub(crate) fn promised(&self, sid: i64) -> Epoch {
         self.members[&Sid(sid)].disk.accepted
     }
 
-    /// The last transaction that a member would find after a restart.
+    /// Returns the last zxid that a member would recover after a restart.
     pub(crate) fn durable(&self, sid: i64) -> Zxid {
         let disk = &self.members[&Sid(sid)].disk;
         disk.recover(true).database.last_applied()
     }
 
-    /// A server that stopped had not written its config files yet.
+    /// Removes the stored configs of a stopped server, as if it had crashed before writing them.
     pub(crate) fn lose_config_files(&mut self, sid: i64) {
         self.members.get_mut(&Sid(sid)).unwrap().disk.configs = None;
     }
 
-    /// Sends a frame as it is.
+    /// Sends a client frame that is given as raw bytes.
     pub(crate) fn send_raw(&mut self, sid: i64, conn: ConnId, frame: &'static [u8]) {
         let frame = ClientFrame::decode(Bytes::from_static(frame), 1 << 20).unwrap();
         self.give(Sid(sid), Input::ClientFrame { conn, frame });

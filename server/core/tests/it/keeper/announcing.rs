@@ -46,7 +46,7 @@ fn check(c: &Cluster, sids: &[i64], expected: KeeperWrites) {
     }
 }
 
-/// Restarts a server with the switch on or off.
+/// Restarts a server with Keeper's extensions on or off.
 fn restart(c: &mut Cluster, sid: i64, is_enabled: bool) {
     c.kill(sid);
     c.run(1000);
@@ -56,7 +56,7 @@ fn restart(c: &mut Cluster, sid: i64, is_enabled: bool) {
     c.run(1000);
 }
 
-/// Connects a client that has not been told of the writes.
+/// Connects a client to which the server has not announced Keeper's writes.
 fn reader(c: &mut Cluster, sid: i64) -> Client {
     let mut client = Client::connect(c, sid);
     client.expect(c, "getData /keeper/api_version => '2' v0 n0");
@@ -198,7 +198,8 @@ fn new_leader_without_extensions_receives_no_keeper_write() {
     let mut c = ensemble(THREE, defaults);
     let (mut writer, mut other) = (Client::clickhouse(&mut c, 1), reader(&mut c, 1));
     c.kill(2);
-    // The leader's last packet seals its epoch. Otherwise no connection could resume under a restarted server.
+    // Make the leader's last packet seal its epoch, which confirms that no session has moved. Otherwise no connection
+    // could resume under a restarted server.
     c.run_until(|c| matches!(c.next(), Some((1, Input::LeaderPacket { .. }))));
     if let (to, Input::LeaderPacket { link, .. }) = c.withhold_next() {
         let packet = Packet::Sessions(SessionPacket::EpochSealed);

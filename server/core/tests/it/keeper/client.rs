@@ -26,7 +26,7 @@ pub(super) struct Client {
     pub(super) sid: i64,
     pub(super) conn: ConnId,
     pub(super) session: ConnectResponse,
-    /// The server's decoder for this connection, which the shell keeps in production.
+    /// The server's request decoder for this connection, which the socket task owns in production.
     dialect: Dialect,
     last_xid: i32,
     unanswered: VecDeque<(Xid, Request)>,

@@ -221,7 +221,7 @@ fn a_read_over_the_limit_of_watches_is_refused_and_sets_none() {
 
 #[test]
 fn keeper_read_over_the_reply_size_limit_fails_entirely_with_bad_arguments() {
-    // The larger size makes it a large read, which runs outside the core's lock.
+    // With the larger size, the request counts as a large read, which runs outside the core's lock.
     for bytes in [10_000, 300_000] {
         Fixture::each(
             |c| c.limits.replies_bytes = bytes * 3 / 2,

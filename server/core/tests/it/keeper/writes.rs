@@ -169,7 +169,7 @@ fn check_stat_fails_for_a_missing_or_unreadable_node_or_a_version_or_stat_mismat
 
 #[test]
 fn check_stat_compares_each_of_the_eleven_fields() {
-    // Each copies one field and adds an offset.
+    // Each closure copies one field of a `Stat` and adds an offset to it.
     let fields: [fn(&mut Stat, &Stat, i32); 11] = [
         |to, from, by| to.czxid = from.czxid + i64::from(by),
         |to, from, by| to.mzxid = from.mzxid + i64::from(by),

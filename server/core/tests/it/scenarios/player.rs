@@ -57,7 +57,8 @@ impl Player {
         }
     }
 
-    /// What a command shows, and what the clients get meanwhile. Equal lines in a row are counted.
+    /// Runs a command, and returns its output and the replies that clients receive meanwhile.
+    /// Collapses repeated lines into a count.
     pub(super) fn answer(&mut self, words: &[&str]) -> Vec<String> {
         let lines = self.carry_out(words);
         let counted = lines.chunk_by(PartialEq::eq).map(|run| match run.len() {

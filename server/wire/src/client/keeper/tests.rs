@@ -350,7 +350,7 @@ fn error_codes_unknown_to_clickhouse_are_mapped_to_codes_it_knows() {
         let code = error.to_wire();
         let expected = match code {
             -124 => -115,
-            // ClickHouse knows these two, but ends its session.
+            // ClickHouse knows these two error codes, but would end its session on them.
             -5 | -7 => -8,
             _ if is_known(code) => code,
             _ => -8,

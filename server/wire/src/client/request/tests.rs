@@ -151,7 +151,7 @@ fn bodies_survive_a_round_trip() {
             Ok(Some(request.clone()))
         );
         for cut in 0..body.len() {
-            // Cut anywhere a body must fail or be shorter, and never panic.
+            // A truncated body must never panic the decoder, or decode to the original request.
             let outcome = Request::decode(op, body.slice(..cut), 4096);
             assert_ne!(outcome, Ok(Some(request.clone())), "{op:?} cut at {cut}");
         }
@@ -172,7 +172,7 @@ fn captured_create_request_round_trips_byte_for_byte() {
     assert_eq!(request.encode_with_header(header.xid), raw);
 }
 
-/// The form that a create in a multi takes; `None` when the whole multi fails.
+/// Returns the opcode with which a create in a multi is decoded, or `None` if the whole multi is rejected.
 fn form_in_multi(sent: CreateOp, flags: i32) -> Option<CreateOp> {
     let create = CreateRequest {
         path: "/a".into(),

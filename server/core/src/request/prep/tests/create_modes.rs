@@ -36,7 +36,7 @@ fn create_opcode_and_flags_determine_node_kind_and_bad_combinations_fail() {
         assert_eq!(kind(op, 5, NO_TTL, false), Err(-6));
         assert_eq!(kind(op, 6, NO_TTL, true), Err(-8));
         assert_eq!(kind(op, -1, NO_TTL, true), Err(-8));
-        // A number left over from a record with a time to live means nothing here.
+        // A TTL in the request is ignored if the create mode has none.
         assert_eq!(kind(op, 0, 5, true), Ok((Persistent, false)));
     }
     for flags in [0, 1, 4] {

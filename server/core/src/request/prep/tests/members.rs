@@ -42,7 +42,7 @@ fn reconfig_returns_the_error_of_the_first_failing_check() {
     check(&mut b, reconfig(None, Some("x"), -1), -5);
     check(&mut b, reconfig(None, Some("1,2"), -1), -8);
     check(&mut b, replace(&line(1)), -8);
-    // Of 1, 4 and 5 only 1 is connected.
+    // Of the new voters 1, 4 and 5, only server 1 is connected, which is no quorum.
     let joining = [line(4), line(5)].join(",");
     check(&mut b, reconfig(Some(&joining), Some("2,3"), -1), -13);
     check(&mut b, replace(&[line(1), line(4)].join(",")), -13);
@@ -70,7 +70,7 @@ fn reconfig_returns_the_error_of_the_first_failing_check() {
     b.apply();
 }
 
-/// A refusal costs its client a number, and tells those who operate the server the reason.
+/// The client gets only an error code, so the server must log the reason for its administrators.
 #[test]
 fn refused_reconfig_is_reported_once_with_client_address_and_reason() {
     let mut b = Fixture::new();

@@ -21,7 +21,7 @@ fn set_to(path: &str, data: &'static str, version: i32) -> Write {
     })
 }
 
-/// `/q` with one byte, under a quota with these limits, enforced.
+/// Returns a fixture in which `/q` has one byte of data and an enforced quota with `limits`.
 fn limited(limits: &'static str) -> Fixture {
     let mut b = Fixture::new();
     for write in [
@@ -48,7 +48,7 @@ fn hard_quota_limits_reject_writes_and_soft_limits_do_not() {
     check(&mut b, with_data("/q/a", "1"), -125);
     check(&mut b, with_data("/q", "1234"), -110);
     check(&mut b, with_data("/q/..", "1234"), -8);
-    // Usage is what is committed: both pass, although there is room for one.
+    // Usage counts only committed writes, so both creates pass although the quota has room for just one.
     check(&mut b, with_data("/q/a", ""), 0);
     check(&mut b, with_data("/q/b", ""), 0);
     b.apply();
@@ -70,7 +70,7 @@ fn hard_limit_rejects_only_writes_that_increase_the_limited_resource() {
     let empty = || with_data("/q/a", "");
     let full = || with_data("/q/a", "1");
     for (limits, write, code) in [
-        // What is used is more than these allow from the beginning.
+        // The usage already exceeds each of these limits before the write.
         ("count=0,bytes=0", full(), 0),
         ("count=0,bytes=0", longer(), 0),
         ("countHardLimit=0", empty(), -125),
@@ -93,7 +93,7 @@ fn hard_limit_rejects_only_writes_that_increase_the_limited_resource() {
     }
 }
 
-/// Somebody wrote something else over it.
+/// A client can overwrite the `zookeeper_stats` node with arbitrary text.
 #[test]
 fn unparsable_quota_stats_fail_only_writes_checked_against_a_limit() {
     for (limits, creates, sets) in [
