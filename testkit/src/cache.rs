@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 /// Returns the cache directory: `$QUORATE_CACHE`, or `~/.cache/quorate`. It may not exist yet.
 ///
 /// # Errors
-/// When neither `QUORATE_CACHE` nor `HOME` says where, or the path is not absolute.
+/// Fails if neither `QUORATE_CACHE` nor `HOME` is set, or the path is not absolute.
 pub fn directory() -> Result<PathBuf> {
     let path = match env::var_os("QUORATE_CACHE").filter(|value| !value.is_empty()) {
         Some(path) => PathBuf::from(path),
@@ -32,7 +32,7 @@ pub fn directory() -> Result<PathBuf> {
 /// several may need the same download.
 ///
 /// # Errors
-/// When the lock file cannot be created.
+/// Fails if the lock file cannot be created.
 pub fn lock(name: &str) -> Result<File> {
     let locks = directory()?.join("locks");
     fs::create_dir_all(&locks).with_context(|| format!("cannot create {}", locks.display()))?;
@@ -41,7 +41,7 @@ pub fn lock(name: &str) -> Result<File> {
     Ok(file)
 }
 
-/// The part of a digest that names what was built from the digested content.
+/// Returns a cache key: the first six bytes of a content digest, in hexadecimal.
 #[must_use]
 pub fn key(digest: &[u8]) -> String {
     digest

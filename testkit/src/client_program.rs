@@ -41,7 +41,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// When, in ms since 1970, a connection to which server was lost.
+    /// Iterates over the lost connections, as (Unix time in milliseconds, port or id of the server).
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -54,10 +54,10 @@ impl Report {
 }
 
 impl Program {
-    /// Starts these programs with so many clients each, and waits until they are connected.
+    /// Starts each of `commands` with `clients` clients, and waits until all clients have connected to `connect`.
     ///
     /// # Errors
-    /// When a program does not start or cannot connect.
+    /// Fails if a program does not start or cannot connect.
     pub fn start(
         commands: Vec<(&'static str, Command)>,
         connect: &str,
@@ -96,7 +96,7 @@ impl Program {
         Ok(programs)
     }
 
-    /// Ends it, whatever its clients saw.
+    /// Stops the program and returns its report, even if the report lists errors.
     ///
     /// # Errors
     /// Fails if the program prints no valid report.
@@ -115,10 +115,10 @@ impl Program {
         serde_json::from_str(&text).with_context(|| format!("{name}: {text}"))
     }
 
-    /// Ends it.
+    /// Stops the program, and returns its report after `check` has accepted it.
     ///
     /// # Errors
-    /// When a client lost its session or a watch, or got a wrong answer, or `check` fails. The log is kept then.
+    /// Fails if a client lost its session or a watch, or got a wrong answer, or if `check` fails. The log file is then kept.
     pub fn finish(mut self, check: impl FnOnce(&Report) -> Result<()>) -> Result<Report> {
         let (name, report) = (self.name, self.report()?);
         let checked = match report.errors.as_slice() {
@@ -133,14 +133,14 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // If the kill fails, the program has already exited.
         if self.child.kill().is_ok() {
             drop(self.child.wait());
         }
     }
 }
 
-/// Milliseconds since 1970.
+/// Returns the Unix time in milliseconds.
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(0)

@@ -56,11 +56,11 @@ pub use layout::{Layout, Node};
 /// The name of the volume provisioner in storage classes.
 pub const PROVISIONER: &str = "quorate.dev/directory";
 
-/// Makes sure that there is a cluster, and returns the kubeconfig for it: that of `KUBECONFIG` when
-/// it is set, of the running one when it is healthy, or of a new one.
+/// Returns the kubeconfig of a working cluster: the external cluster that `KUBECONFIG` names, or else the local test cluster.
+/// Starts the local cluster unless it is running and healthy.
 ///
 /// # Errors
-/// When the foreign cluster does not answer, a tool cannot be had or a part does not start.
+/// Fails if the external cluster does not answer, a tool cannot be installed, or a component does not start.
 pub fn ensure(progress: &Progress, layout: &Layout) -> Result<PathBuf> {
     if let Some(kubeconfig) = foreign_kubeconfig(layout) {
         tools::clients::install(progress)?;
@@ -95,10 +95,10 @@ pub fn ensure(progress: &Progress, layout: &Layout) -> Result<PathBuf> {
     Ok(layout.kubeconfig())
 }
 
-/// Takes the harness's own cluster down, and leaves nothing of it. A foreign cluster is not touched.
+/// Tears down the local test cluster completely. An external cluster that `KUBECONFIG` names is not touched.
 ///
 /// # Errors
-/// When something of it stays; the text says what.
+/// Fails if a process, mount or file of the cluster remains. The error lists the leftovers.
 pub fn down(progress: &Progress, layout: &Layout) -> Result<()> {
     require_root()?;
     {
@@ -113,15 +113,15 @@ pub fn down(progress: &Progress, layout: &Layout) -> Result<()> {
 /// True if any process, mount or file of the harness's own cluster exists.
 ///
 /// # Errors
-/// When the machine's mounts cannot be listed.
+/// Fails if the machine's mounts cannot be listed.
 pub fn has_leftovers(layout: &Layout) -> Result<bool> {
     Ok(!down::leftovers(layout)?.is_empty())
 }
 
-/// Checks that nothing of the cluster is running, mounted or left on the machine.
+/// Checks that no process, mount or file of the local test cluster is left on the machine.
 ///
 /// # Errors
-/// When something is, naming it.
+/// Fails with a list of the leftovers.
 pub fn check_clean(layout: &Layout) -> Result<()> {
     let found = down::leftovers(layout)?;
     if found.is_empty() {
@@ -134,10 +134,10 @@ pub fn check_clean(layout: &Layout) -> Result<()> {
     );
 }
 
-/// Imports an image archive into the container runtime of every node of our own cluster.
+/// Imports an image archive into the container runtime of every node of the local test cluster.
 ///
 /// # Errors
-/// When there is no cluster running, or an import fails.
+/// Fails if the cluster is not running, or an import fails.
 pub fn import_image(layout: &Layout, archive: &Path) -> Result<()> {
     if !layout.state().exists() {
         bail!("no cluster {} is running; bring it up first", layout.name());
@@ -145,16 +145,16 @@ pub fn import_image(layout: &Layout, archive: &Path) -> Result<()> {
     containerd::import(layout, &Tools::locate()?.debian.ctr, archive)
 }
 
-/// Kills a container on a node of our own cluster, without a word to what runs in it.
+/// Kills a container on a node of the local test cluster with SIGKILL.
 ///
 /// # Errors
-/// When there is no such container.
+/// Fails if the node has no such container.
 pub fn kill_container(node: &Node, id: &str) -> Result<()> {
     containerd::kill(node, &Tools::locate()?.debian.ctr, id)
 }
 
-/// Returns the kubeconfig that `KUBECONFIG` names, unless it is the harness's own, or else that of the demo's kind
-/// cluster.
+/// Returns the kubeconfig of an external cluster: the file that `KUBECONFIG` names, or else that of the demo's kind cluster.
+/// Returns `None` if the local test cluster is to be used.
 pub fn foreign_kubeconfig(layout: &Layout) -> Option<PathBuf> {
     if layout.satellite().is_some() {
         return None;
@@ -178,7 +178,7 @@ fn require_root() -> Result<()> {
     )
 }
 
-/// Keeps two processes from building and removing the same cluster at once.
+/// Takes a file lock, so that two processes cannot start or tear down the same cluster at once.
 fn lock(layout: &Layout) -> Result<File> {
     let path = layout.lock();
     fs::create_dir_all(path.parent().unwrap_or(Path::new("/")))?;

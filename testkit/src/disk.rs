@@ -33,7 +33,7 @@ pub enum Access<'a> {
     Write(&'a Arc<File>, u64, u64),
     /// Sets the length of the file.
     Resize(&'a Arc<File>, u64),
-    /// Gives this name to a new or renamed file or directory.
+    /// Creates a file or directory with this name, or renames one to it.
     Link(&'a OsStr),
 }
 
@@ -45,8 +45,8 @@ pub trait Behavior: Send + Sync + 'static {
     /// Whether `statfs` returns the size of the backing file system. Otherwise it returns zero blocks.
     const REPORTS_SPACE: bool;
 
-    /// The name of a file that a program writes through one descriptor while it syncs another. ext4 and XFS allow
-    /// that, but FUSE locks the inode during an fsync, so each lookup of this file returns a new inode.
+    /// The name of a file that a program writes through one descriptor while it fsyncs another. ext4 and XFS allow such
+    /// writes, but FUSE locks the inode during an fsync. So each lookup of this file returns a new inode, called an alias.
     const ALIASED_FILE: Option<&str> = None;
 
     /// Runs before each access.
@@ -91,7 +91,7 @@ impl Mount {
         let inodes = Inodes::new(backing.path())?;
         let mut config = Config::default();
         config.n_threads = Some(threads);
-        // A server in a pod runs as another user. Only root may admit those.
+        // A server in a pod runs as another user, and only root may open a FUSE mount to other users.
         if rustix::process::geteuid().is_root() {
             config.acl = fuser::SessionACL::All;
         }
@@ -108,7 +108,7 @@ struct Mirror<B> {
 }
 
 impl<B: Behavior> Mirror<B> {
-    /// The backing path for a new name, if the behavior admits that name.
+    /// Returns the backing path for a new directory entry, unless the [`Behavior`] hook rejects its name.
     fn new_path(&self, parent: INodeNo, name: &OsStr) -> io::Result<PathBuf> {
         self.behavior.admit(Access::Link(name))?;
         self.inodes.child(parent, name)

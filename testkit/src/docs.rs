@@ -21,7 +21,7 @@ pub fn root() -> PathBuf {
 /// The paths of all pages below `directory`, relative to it.
 ///
 /// # Errors
-/// When a directory cannot be read.
+/// Fails if a directory cannot be read.
 pub fn pages(directory: &Path) -> Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
     let mut left = vec![directory.to_owned()];

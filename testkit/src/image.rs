@@ -33,8 +33,7 @@ pub struct Image {
 /// Writes `image` to `out` and returns the digest of its config, which is the image id.
 ///
 /// # Errors
-/// When the binary or a library cannot be read, the reference has no tag, or `out` cannot be
-/// written.
+/// Fails if the binary or a library cannot be read, the reference has no tag, or `out` cannot be written.
 pub fn write(image: &Image, out: &Path) -> Result<String> {
     if !image
         .reference
@@ -67,10 +66,10 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
     write_layers(&image.reference, architecture, &settings, &[&layer], out)
 }
 
-/// Writes an image of these uncompressed layers, with these settings for its containers. Returns the image id.
+/// Writes an image archive from uncompressed `layers`, with `settings` as the container config. Returns the image id.
 ///
 /// # Errors
-/// When `out` cannot be written.
+/// Fails if `out` cannot be written.
 pub fn write_layers(
     reference: &str,
     architecture: &str,
@@ -132,7 +131,7 @@ fn read(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// The architecture of a 64-bit ELF file, as registries name it.
+/// Returns the architecture of a 64-bit ELF file under its OCI name: `amd64` or `arm64`.
 pub fn architecture(file: &[u8]) -> Option<&'static str> {
     if !file.starts_with(b"\x7fELF\x02") {
         return None;
@@ -164,8 +163,7 @@ pub fn hex(content: &[u8]) -> String {
         .collect()
 }
 
-/// Says whether a 64-bit ELF file asks for a dynamic loader: it has a PT_INTERP program header.
-/// What is not such a file has none.
+/// Whether `file` is a dynamically linked 64-bit ELF file, which means that it has a `PT_INTERP` program header.
 pub fn has_interpreter(file: &[u8]) -> bool {
     const PT_INTERP: u64 = 3;
     let number = |at: usize, len: usize| -> Option<u64> {
@@ -208,7 +206,7 @@ mod tests {
         }
     }
 
-    /// The files of a tar, by name.
+    /// Returns the files in a tar archive, by name.
     fn files_in(archive: &[u8]) -> std::collections::BTreeMap<String, Vec<u8>> {
         let mut files = std::collections::BTreeMap::new();
         for entry in tar::Archive::new(archive).entries().unwrap() {

@@ -48,7 +48,8 @@ mod calls {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     thread::sleep(QUEUE_POLL_INTERVAL);
                 }
-                // The answer to a verdict: the kernel drops the queued packets of an interface that goes down.
+                // This error reports a verdict for a packet that is gone: the kernel drops the queued packets of a downed
+                // interface.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

@@ -31,7 +31,7 @@ const CONGESTION_CONTROL: &[&str] = &["congctl", "cubic"];
 /// Index of the start time among the fields of `/proc/PID/stat` that follow the command name.
 const STARTED_AT: usize = 19;
 
-/// The network of one ensemble. Dropping it removes it. Creating a network also removes those left by killed runs.
+/// The network of one ensemble, which is removed on drop. Creating a network also removes the networks of killed test runs.
 #[derive(Debug)]
 pub struct Network {
     /// The network number: the third byte of its addresses, and part of its interface and namespace names.
@@ -49,10 +49,10 @@ pub enum Side {
 }
 
 impl Network {
-    /// Makes the namespaces of servers 1 to `servers`, all on one side.
+    /// Creates network namespaces for the servers 1 to `servers`, with no partition between them.
     ///
     /// # Errors
-    /// When that is not allowed; it takes the rights of root.
+    /// Fails if the user is not root.
     pub fn create(servers: u8) -> Result<Self> {
         let _lock = crate::cache::lock("networks")?;
         remove_left()?;
@@ -90,10 +90,10 @@ impl Network {
         Ok(network)
     }
 
-    /// Moves a server to one side.
+    /// Moves a server to one side of the partition.
     ///
     /// # Errors
-    /// When the network is gone.
+    /// Fails if the network no longer exists.
     pub fn place(&self, server: u8, side: Side) -> Result<()> {
         let bridge = bridge(self.number, side);
         ip(&["link", "set", &self.cable(server), "master", &bridge])?;
@@ -117,13 +117,13 @@ impl Network {
         Ipv4Addr::new(10, 213, self.number, server)
     }
 
-    /// The file that stands for a server's namespace.
+    /// Path of a server's network namespace file.
     #[must_use]
     pub fn namespace(&self, server: u8) -> PathBuf {
         namespace(self.number, server)
     }
 
-    /// Ends whatever still runs in a server's namespace.
+    /// Kills all processes in a server's network namespace.
     fn end_processes(&self, server: u8) -> Result<()> {
         let program = shell::find("ip").context("no ip (iproute2)")?;
         let ids = shell::call(program, &["netns", "pids", &self.name(server)])?;
@@ -154,7 +154,7 @@ impl Drop for Network {
                 left.push(ip(&["netns", "delete", &self.name(server)]));
             }
             if has_link(&self.cable(server)) {
-                // It goes with its namespace, sooner or later: who is first does not matter.
+                // Ignore the error: the kernel may be removing the veth pair together with its namespace.
                 drop(ip(&["link", "delete", &self.cable(server)]));
             }
         }
@@ -171,7 +171,7 @@ impl Drop for Network {
     }
 }
 
-/// Removes what runs left that were killed: networks whose owner is gone, and the servers in them.
+/// Cleans up after killed test runs: removes each network whose owning process is gone, and kills the servers in it.
 fn remove_left() -> Result<()> {
     for number in 0..=u8::MAX {
         let link = Path::new("/sys/class/net").join(bridge(number, Side::A));
@@ -180,7 +180,7 @@ fn remove_left() -> Result<()> {
         };
         let alias = alias.trim();
         let id = alias.split(' ').next().unwrap_or_default().parse();
-        // One without a mark is about to get one.
+        // A bridge without an owner in its alias is still being created.
         let Ok(id) = id else { continue };
         if owner(id).is_some_and(|owner| owner == alias) {
             continue;
@@ -200,13 +200,14 @@ fn remove_left() -> Result<()> {
     Ok(())
 }
 
-/// Who made a network: the process and, since ids are used again, when it started.
+/// Returns the owner tag for process `id`: its pid and, because pids are reused, its start time. `None` if the process is
+/// dead.
 fn owner(id: u32) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    // The name of the program, in brackets, may contain anything.
+    // The command name, in parentheses, may contain any character, so split at the last `)`.
     let (_, rest) = stat.rsplit_once(") ")?;
     let started = rest.split(' ').nth(STARTED_AT)?;
-    // A dead process whose parent does not care stays in the list.
+    // A zombie is still listed in /proc, but counts as dead.
     if rest.starts_with(['Z', 'X']) {
         return None;
     }

@@ -54,8 +54,7 @@ impl Authority {
         Self { issuer, pem }
     }
 
-    /// The same as [`Authority::sign`] in version 1: without the number of the version in front and the
-    /// extensions behind the key.
+    /// Like [`Authority::sign`], but returns an X.509 v1 certificate, which has no version field and no extensions.
     pub fn sign_version_one(&self, name: &str, last_year: i32) -> SignedCertificate {
         let SignedCertificate { certificate, key } = self.sign(name, last_year);
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
@@ -90,7 +89,8 @@ impl Authority {
         self.issue(named(&[host], name, last_year), &SERVER_AND_CLIENT)
     }
 
-    /// Like [`Authority::sign`], also for `localhost` and without an extended key usage. Returns a PEM key store.
+    /// Returns a PEM key store with a certificate like that of [`Authority::sign`], but also valid for `localhost` and without
+    /// an extended key usage.
     pub fn key_store(&self, name: &str, last_year: i32) -> String {
         self.issue(named(&["127.0.0.1", "localhost"], name, last_year), &[])
             .key_store()
@@ -154,7 +154,7 @@ fn named(hosts: &[&str], name: &str, last_year: i32) -> CertificateParams {
     params
 }
 
-/// The elements of DER, one after the other, each with its tag and length.
+/// Splits concatenated DER elements. Each slice includes the element's tag and length.
 fn elements(mut der: &[u8]) -> Vec<&[u8]> {
     let mut found = Vec::new();
     while !der.is_empty() {
@@ -170,7 +170,7 @@ fn content(element: &[u8]) -> &[u8] {
     &element[header(element).0..]
 }
 
-/// How long tag and length of the first element are, and its content.
+/// Returns the header length and the content length of the first DER element.
 fn header(der: &[u8]) -> (usize, usize) {
     match usize::from(der[1]) {
         short if short < 0x80 => (2, short),
@@ -203,13 +203,13 @@ impl SignedCertificate {
         format!("{}{}", self.key, self.certificate)
     }
 
-    /// Writes key and certificate into one file, as the key store of a server has it.
+    /// Writes the key and the certificate into one file, which a server can use as its PEM key store.
     pub fn write(&self, path: &Path) {
         std::fs::write(path, self.key_store()).unwrap();
     }
 }
 
-/// The rules of a client that trusts `authority` and shows `own`.
+/// Builds a TLS client configuration that trusts `authority`, and presents `own` as its client certificate.
 pub fn client_config(
     authority: &Authority,
     own: Option<&SignedCertificate>,
@@ -217,7 +217,7 @@ pub fn client_config(
     client_config_of(authority, own, rustls::ALL_VERSIONS)
 }
 
-/// As [`client_config`], with these versions of TLS.
+/// Like [`client_config`], but restricted to the given TLS versions.
 pub fn client_config_of(
     authority: &Authority,
     own: Option<&SignedCertificate>,
@@ -239,7 +239,7 @@ pub fn client_config_of(
             let chain = chain.map(Result::unwrap).collect();
             let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes()).unwrap();
             let key = provider.key_provider.load_private_key(key).unwrap();
-            // Not by `with_client_auth_cert`, which reads the certificate and knows version 3 only.
+            // Avoid `with_client_auth_cert`, which parses the certificate and accepts only X.509 v3.
             let own = SingleCertAndKey::from(CertifiedKey::new(chain, key));
             builder.with_client_cert_resolver(Arc::new(own))
         }

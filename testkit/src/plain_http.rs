@@ -90,7 +90,7 @@ fn send_with(
             .build()?;
         anyhow::Ok(runtime.block_on(exchange(address, request, timeout, RESPONSE_LEN_MAX))?)
     };
-    // The caller may be inside another runtime. A new thread inherits its network namespace.
+    // Use a new thread, because the caller may be inside another Tokio runtime. The thread inherits the network namespace.
     let response = thread::scope(|scope| scope.spawn(run).join());
     let (status, body) = response.map_err(|_| anyhow!("{route} panicked"))??;
     Ok(Response {

@@ -36,7 +36,7 @@ impl Default for Progress {
 }
 
 impl Progress {
-    /// Says what is done next.
+    /// Prints a progress line with the elapsed time to standard error.
     pub fn say(&self, text: impl AsRef<str>) {
         eprintln!(
             "[{:6.1}s] {}",
@@ -45,10 +45,10 @@ impl Progress {
         );
     }
 
-    /// Looks again and again until the condition holds, and says each time when the answer changed.
+    /// Polls `look` until the condition holds. Prints the current state whenever it changes, and at intervals otherwise.
     ///
     /// # Errors
-    /// When `look` fails, or the condition does not hold within `limit`.
+    /// Fails if `look` fails, or the condition does not hold within `limit`.
     pub fn wait<T>(
         &self,
         what: &str,

@@ -11,16 +11,16 @@ const COMMITS: &str = include_str!("../../e2e/released/commits.txt");
 /// A released commit that has been built.
 #[derive(Debug, Clone)]
 pub struct Release {
-    /// The abbreviated commit.
+    /// The abbreviated commit hash.
     pub commit: &'static str,
-    /// Has the commit's sources, and the binaries `quorate` and `quorate-operator`.
+    /// The directory with the commit's sources, and with the binaries `quorate` and `quorate-operator`.
     pub directory: PathBuf,
 }
 
 /// Returns all releases, oldest first.
 ///
 /// # Errors
-/// When one has not been built.
+/// Fails if a release has not been built.
 pub fn all() -> Result<Vec<Release>> {
     let remedy = "use `./run interop` or `./run e2e-long`";
     COMMITS
@@ -32,7 +32,7 @@ pub fn all() -> Result<Vec<Release>> {
 /// Returns the newest release.
 ///
 /// # Errors
-/// When it has not been built.
+/// Fails if the release has not been built.
 pub fn latest() -> Result<Release> {
     let commit = COMMITS
         .lines()

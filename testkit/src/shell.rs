@@ -16,10 +16,10 @@ const SYSTEM_DIRECTORIES: [&str; 3] = ["/usr/sbin", "/sbin", "/usr/local/sbin"];
 /// Number of bytes from the end of a log to include in an error.
 const LOG_TAIL_BYTES: usize = 3000;
 
-/// Runs `command` to its end and returns what it wrote to standard output.
+/// Runs `command` to completion, and returns its standard output.
 ///
 /// # Errors
-/// When it cannot be started or ends unsuccessfully; the text carries its standard error.
+/// Fails if the command cannot be started or exits unsuccessfully. The error includes its standard error.
 pub fn run(command: &mut Command) -> Result<String> {
     let output = command
         .stdin(Stdio::null())
@@ -45,10 +45,10 @@ pub fn call(program: impl AsRef<Path>, arguments: &[&str]) -> Result<String> {
     run(Command::new(program.as_ref()).args(arguments))
 }
 
-/// Runs a command of minutes with its output in `log`, telling now and then that it still works.
+/// Runs a long command with its output redirected to `log`, and prints a progress line at intervals.
 ///
 /// # Errors
-/// When it fails, with the end of the log, or does not end within `limit`.
+/// Fails if the command does not exit within `limit`, or exits unsuccessfully. The latter error includes the end of the log.
 pub fn run_logged(
     progress: &Progress,
     what: &str,
@@ -84,7 +84,7 @@ pub fn run_logged(
     }
 }
 
-/// Returns the end of a log, for an error.
+/// Returns the end of a log file, for an error message.
 pub fn log_tail(log: &Path) -> String {
     let text = fs::read(log).unwrap_or_default();
     let tail = text
@@ -102,7 +102,7 @@ pub fn find(program: &str) -> Option<PathBuf> {
         .find(|candidate| candidate.is_file())
 }
 
-/// The same command, started by a program that then becomes it.
+/// Wraps `command` as `program option COMMAND..`, for a `program` such as `nsenter` that execs its arguments.
 pub(crate) fn through(program: &str, option: &str, command: &Command) -> Command {
     let mut outer = Command::new(program);
     outer
@@ -118,7 +118,7 @@ pub(crate) fn through(program: &str, option: &str, command: &Command) -> Command
     outer
 }
 
-/// The same command, run in the network namespace of the file `namespace`.
+/// Wraps `command` so that it runs in the network namespace at the path `namespace`.
 pub fn in_namespace(namespace: &Path, command: &Command) -> Command {
     through(
         "nsenter",

@@ -13,16 +13,16 @@ use crate::docs::root;
 /// Directory of the certificates, relative to the repository root.
 pub const DIRECTORY: &str = "testkit/tls";
 
-/// A file of the tests' own authority and its certificates.
+/// Returns the path of the committed test certificate `testkit/tls/NAME.pem`.
 #[must_use]
 pub fn file(name: &str) -> PathBuf {
     root().join(DIRECTORY).join(format!("{name}.pem"))
 }
 
-/// A client that shows the certificate `name`, or none where that is empty.
+/// Builds a TLS client configuration that trusts the test CA, and presents the certificate `name` unless `name` is empty.
 ///
 /// # Errors
-/// When a file cannot be read, or holds something else.
+/// Fails if a PEM file cannot be read or parsed.
 pub fn config(name: &str) -> Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(file("authority"))?)?;

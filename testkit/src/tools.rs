@@ -41,10 +41,10 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// Finds the tools and makes those that are missing.
+    /// Locates the tools, after installing any that are missing.
     ///
     /// # Errors
-    /// When a package cannot be installed or a program not built; the text says which.
+    /// Fails if a package cannot be installed or a program cannot be built.
     pub fn ensure(progress: &Progress) -> Result<Self> {
         if let Ok(tools) = Self::locate() {
             return Ok(tools);
@@ -55,10 +55,10 @@ impl Tools {
         Self::locate()
     }
 
-    /// Finds the tools without making any.
+    /// Locates the tools without installing any.
     ///
     /// # Errors
-    /// When one is missing; the text says which.
+    /// Fails if a tool is missing. The error names the tool.
     pub fn locate() -> Result<Self> {
         let missing = debian::missing();
         if !missing.is_empty() {
@@ -73,10 +73,10 @@ impl Tools {
     }
 }
 
-/// Returns the kubectl to use: our own, or for a foreign cluster the one in `PATH`.
+/// Returns the path of kubectl: the cached copy, or else the program on the `PATH`.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if kubectl is not installed.
 pub fn kubectl() -> Result<PathBuf> {
     clients::locate("kubectl")
         .ok()

@@ -31,10 +31,10 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Reserves the ports.
+    /// Creates a replica that is not running yet, and reserves its ports.
     ///
     /// # Errors
-    /// Fails if none is free.
+    /// Fails if no port is free.
     pub fn new(name: &'static str) -> Result<Self> {
         Ok(Self {
             name,
@@ -62,7 +62,7 @@ impl Replica {
                 sources.join("config.xml").display()
             ))
             .current_dir(directory)
-            // The user's environment may have credentials and proxies.
+            // Keep the credentials and proxy settings of the environment from reaching ClickHouse.
             .env_clear()
             .env("HOME", directory)
             .env("PATH", "/usr/bin:/bin")
@@ -107,7 +107,7 @@ impl Replica {
     /// Checks whether the server's session uses Keeper's extensions.
     ///
     /// # Errors
-    /// Fails if the answer differs from `are_expected`.
+    /// Fails if the use of the extensions differs from `are_expected`.
     pub fn check_extensions(&self, are_expected: bool) -> Result<()> {
         let flags = self.query("SELECT enabled_feature_flags FROM system.zookeeper_connection")?;
         ensure!(

@@ -20,7 +20,7 @@ const MESSAGES: &str = "1000";
 pub struct Broker {
     /// Further options of the broker's JVM.
     pub java_options: Vec<String>,
-    /// Settings that override those of the file, as `KEY=VALUE`.
+    /// Settings that override the broker's properties file, as `KEY=VALUE`.
     pub overrides: Vec<String>,
     process: Option<Process>,
     jars: PathBuf,
@@ -33,7 +33,7 @@ impl Broker {
     /// its files in `directory`.
     ///
     /// # Errors
-    /// When Maven cannot fetch the jars.
+    /// Fails if Maven cannot fetch the jars.
     pub fn configured(progress: &Progress, servers: &str, directory: &Path) -> Result<Self> {
         let broker = Self {
             java_options: Vec::new(),
@@ -89,7 +89,7 @@ impl Broker {
     /// Starts the broker, and waits until it listens.
     ///
     /// # Errors
-    /// When it exits or does not listen in time.
+    /// Fails if the broker exits or does not listen in time.
     pub fn start(&mut self) -> Result<()> {
         let mut command = self.java();
         command
@@ -114,7 +114,7 @@ impl Broker {
     /// Stops the broker gracefully.
     ///
     /// # Errors
-    /// Fails if it does not run or does not stop.
+    /// Fails if the broker is not running or does not stop.
     pub fn stop(&mut self) -> Result<()> {
         let mut broker = self.process.take().context("no broker runs")?;
         broker.terminate()?;

@@ -27,10 +27,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reserves a port.
+    /// Creates a Solr node that is not running yet, and reserves its port.
     ///
     /// # Errors
-    /// Fails if none is free.
+    /// Fails if no port is free.
     pub fn new() -> Result<Self> {
         Ok(Self {
             port: ports::free()?,
@@ -52,7 +52,7 @@ impl Node {
             .arg(format!("-Dservers={servers}"))
             .arg(format!("-Dport={}", self.port))
             .arg(format!("-Dsolr.log.dir={}", home.display()))
-            // The settings of collections that name none.
+            // The default configset, for collections that are created without one.
             .arg(format!(
                 "-Dsolr.default.confdir={}",
                 sources.join("conf").display()
@@ -71,7 +71,7 @@ impl Node {
     /// Waits until the node answers.
     ///
     /// # Errors
-    /// Fails if it exits or does not answer in time.
+    /// Fails if the node exits or does not answer in time.
     pub fn wait_ready(&mut self) -> Result<()> {
         let port = self.port;
         let process = self.process.as_mut().context("the node does not run")?;
@@ -83,7 +83,7 @@ impl Node {
     /// Stops the node gracefully.
     ///
     /// # Errors
-    /// Fails if it does not run or does not stop.
+    /// Fails if the node is not running or does not stop.
     pub fn stop(&mut self) -> Result<()> {
         self.process
             .take()
@@ -109,14 +109,14 @@ impl Node {
     /// Adds a document with the id `number`.
     ///
     /// # Errors
-    /// Fails unless the node acknowledges it.
+    /// Fails unless the node acknowledges the update.
     pub fn add(&self, collection: &str, number: u32) -> Result<()> {
         let documents = json!([{ "id": number.to_string() }]);
         self.post(&format!("{collection}/update"), &documents)
             .map(drop)
     }
 
-    /// All documents that this node's replica has.
+    /// Commits `collection`, and returns the numeric ids of all documents in this node's replica.
     ///
     /// # Errors
     /// Fails if the commit or the query fails.

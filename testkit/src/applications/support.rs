@@ -15,7 +15,7 @@ use crate::tools::maven;
 /// Timeout for an application to start responding.
 const READY_LIMIT: Duration = Duration::from_secs(180);
 
-/// A small JVM that starts quickly. Several of them share the machine with the servers.
+/// Returns a `java` command with a small heap and a fast startup, because several JVMs share the machine with the servers.
 #[must_use]
 pub fn jvm() -> Command {
     let mut command = Command::new("java");
@@ -23,17 +23,16 @@ pub fn jvm() -> Command {
     command
 }
 
-/// Where the suites' own files are: those of one in the directory with its name.
+/// Returns the source directory of a test suite, `e2e/suites/SUITE`.
 #[must_use]
 pub fn sources(suite: &str) -> PathBuf {
     root().join("e2e/suites").join(suite)
 }
 
-/// Makes sure that what the Maven project of a suite names is in the cache, and returns the
-/// directory of the jars.
+/// Downloads the Maven dependencies of `suite` into the cache, unless they are cached. Returns the directory of the jars.
 ///
 /// # Errors
-/// When there is no Maven, or it fails.
+/// Fails if Maven is missing or fails.
 pub fn jars(progress: &Progress, suite: &str) -> Result<PathBuf> {
     let project = sources(suite).join("pom.xml");
     let wanted = fs::read_to_string(&project)?;
@@ -53,10 +52,10 @@ pub fn jars(progress: &Progress, suite: &str) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Waits until a program that was started answers.
+/// Polls `ask` until it succeeds, which shows that the application in `process` has started.
 ///
 /// # Errors
-/// When it ends or does not answer in time; the text has the end of its log.
+/// Fails if the process exits or does not answer in time. The error includes the end of its log.
 pub fn wait_ready(
     what: &str,
     process: &mut Process,

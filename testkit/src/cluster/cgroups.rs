@@ -20,20 +20,20 @@ const MIXED_UNIFIED: &str = "unified";
 /// Timeout for the kernel to release a cgroup after its processes have exited.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(10);
 
-/// Says whether the machine has the one unified tree.
+/// Whether the machine uses cgroup v2, which has a single unified hierarchy.
 pub(super) fn is_unified() -> bool {
     Path::new(MOUNT).join("cgroup.controllers").exists()
 }
 
-/// Makes the cgroup `name` in every hierarchy.
+/// Creates the cgroup `name` in every hierarchy.
 ///
 /// # Errors
-/// When a hierarchy does not let us.
+/// Fails if a cgroup file system rejects a write.
 pub(super) fn create(name: &str) -> Result<()> {
     for hierarchy in hierarchies() {
         let group = hierarchy.join(name);
         if is_unified() {
-            // A child has only those controllers that its parent hands down.
+            // In cgroup v2, a child has only the controllers that its parent enables in `cgroup.subtree_control`.
             let controllers = fs::read_to_string(hierarchy.join("cgroup.controllers"))?;
             let handed: Vec<_> = controllers
                 .split_whitespace()
@@ -43,7 +43,7 @@ pub(super) fn create(name: &str) -> Result<()> {
                 .context("cannot hand down cgroup controllers")?;
         }
         fs::create_dir_all(&group).with_context(|| format!("cannot make {}", group.display()))?;
-        // A new cpuset of version 1 is empty and would take no process.
+        // In cgroup v1, a new cpuset has no CPUs or memory nodes, and rejects every process until they are set.
         for file in ["cpuset.cpus", "cpuset.mems"] {
             let from = hierarchy.join(file);
             if from.exists() && !is_unified() {
@@ -80,7 +80,7 @@ pub(super) fn existing(name: &str) -> Vec<PathBuf> {
 /// Removes the cgroup `name` with everything below it. Its processes must be gone.
 ///
 /// # Errors
-/// When the kernel still holds on to it after ten seconds.
+/// Fails if the cgroup is still busy after ten seconds.
 pub(super) fn remove(name: &str) -> Result<()> {
     let began = Instant::now();
     for group in existing(name) {
@@ -111,7 +111,7 @@ fn hierarchies() -> Vec<PathBuf> {
         .filter_map(Result::ok)
         .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
         .map(|entry| entry.path())
-        // The unified tree has no such file.
+        // Only cgroup v1 hierarchies have a `tasks` file.
         .filter(|path| path.join("tasks").exists())
         .collect();
     found.sort();

@@ -21,10 +21,10 @@ const CAP_SYS_RESOURCE: u32 = 24;
 /// The file system type that `statfs` reports for overlayfs.
 const OVERLAYFS_MAGIC: u64 = 0x794c_7630;
 
-/// Describes the runtime of a node and writes its configuration.
+/// Writes the containerd configuration of a node, and returns the daemon to start.
 ///
 /// # Errors
-/// When the configuration cannot be written.
+/// Fails if the configuration cannot be written.
 pub(super) fn daemon(layout: &Layout, tools: &Tools, node: &Node) -> Result<Daemon> {
     fs::create_dir_all(node.root())?;
     fs::create_dir_all(node.run())?;
@@ -45,10 +45,10 @@ pub(super) fn daemon(layout: &Layout, tools: &Tools, node: &Node) -> Result<Daem
     })
 }
 
-/// Imports an image archive into the runtime of every node, at the same time.
+/// Imports an image archive into the containerd of every node, in parallel.
 ///
 /// # Errors
-/// When an import fails; the text says on which node.
+/// Fails if an import fails. The error names the node.
 pub(super) fn import(layout: &Layout, ctr: &Path, archive: &Path) -> Result<()> {
     let results = thread::scope(|scope| {
         let imports: Vec<_> = layout
@@ -77,7 +77,7 @@ pub(super) fn import(layout: &Layout, ctr: &Path, archive: &Path) -> Result<()> 
     Ok(())
 }
 
-/// Kills a container with SIGKILL, as the kernel does when memory is short: nothing in it hears of it.
+/// Kills a container with SIGKILL, as the OOM killer does.
 pub(super) fn kill(node: &Node, ctr: &Path, container: &str) -> Result<()> {
     let mut command = Command::new(ctr);
     command
@@ -89,7 +89,7 @@ pub(super) fn kill(node: &Node, ctr: &Path, container: &str) -> Result<()> {
     Ok(())
 }
 
-/// The name that the CNI library files its results under, in `/var/lib/cni`.
+/// Returns the CNI network name, which prefixes the cached CNI results in `/var/lib/cni`.
 pub(super) fn cni_network(layout: &Layout) -> String {
     format!("quorate-{}", layout.name())
 }
@@ -97,7 +97,7 @@ pub(super) fn cni_network(layout: &Layout) -> String {
 fn configuration(tools: &Tools, node: &Node, cni: &Path) -> Result<String> {
     let root = node.root().join("containerd");
     fs::create_dir_all(&root)?;
-    // An overlay cannot lie on an overlay, which is what the root of a container is.
+    // overlayfs cannot be stacked on overlayfs, which is the root file system if the tests run in a container.
     let nested = u64::try_from(statfs(&root)?.f_type).is_ok_and(|kind| kind == OVERLAYFS_MAGIC);
     let snapshotter = if nested { "native" } else { "overlayfs" };
     Ok(format!(
@@ -168,8 +168,8 @@ fn write_cni(layout: &Layout, node: &Node) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Says whether this process, and so its children, may do what the capability stands for. Where
-/// CAP_SYS_RESOURCE is missing, runc cannot lower a container's out-of-memory score and fails.
+/// Whether this process has the effective capability number `bit`. Without `CAP_SYS_RESOURCE`, runc fails when it tries to
+/// lower a container's OOM score.
 fn has_capability(bit: u32) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     status

@@ -34,16 +34,16 @@ const ETCD_MEMORY: &str = "512m";
 /// outage test. Kubelets renew their lease five times within this period.
 pub(super) const NODE_GRACE_SECONDS: u32 = 20;
 
-/// Where etcd keeps its data.
+/// Returns etcd's data directory.
 pub(super) fn etcd_directory(layout: &Layout) -> PathBuf {
     layout.state().join("etcd")
 }
 
-/// etcd on a file system of memory: the cluster does not outlive a restart of the machine anyway,
-/// and the tests measure the disk's latency for others.
+/// Mounts a tmpfs for etcd, and returns the daemon to start. The cluster need not survive a reboot, and etcd's fsyncs would
+/// disturb the tests that measure disk latency.
 ///
 /// # Errors
-/// When the file system cannot be mounted.
+/// Fails if the tmpfs cannot be mounted.
 pub(super) fn etcd(layout: &Layout, tools: &Tools) -> Result<Daemon> {
     let directory = etcd_directory(layout);
     fs::create_dir_all(&directory)?;
@@ -72,7 +72,7 @@ pub(super) fn etcd(layout: &Layout, tools: &Tools) -> Result<Daemon> {
     ))
 }
 
-/// The API server. Tokens are its only way to know users; RBAC decides what they may do.
+/// Returns the API server daemon. It authenticates users by bearer token only, and authorizes them by RBAC.
 pub(super) fn api_server(layout: &Layout, tools: &Tools, credentials: &Credentials) -> Daemon {
     daemon(
         layout,
@@ -86,12 +86,13 @@ pub(super) fn api_server(layout: &Layout, tools: &Tools, credentials: &Credentia
             flag("cert-dir", credentials.certificates().display()),
             flag("token-auth-file", credentials.tokens().display()),
             flag("authorization-mode", "Node,RBAC"),
-            // OpenShift enables the second plugin: changing an object's owners needs the right to delete it.
+            // OpenShift enables `OwnerReferencesPermissionEnforcement`: changing an object's owners needs the right to delete
+            // it.
             flag(
                 "enable-admission-plugins",
                 "NodeRestriction,OwnerReferencesPermissionEnforcement",
             ),
-            // For the imitation of OpenShift's assigned ids.
+            // A mutating admission policy imitates OpenShift, which assigns user ids to pods.
             flag("feature-gates", "MutatingAdmissionPolicy=true"),
             flag(
                 "runtime-config",
@@ -120,7 +121,7 @@ pub(super) fn api_server(layout: &Layout, tools: &Tools, credentials: &Credentia
 /// Kills the API server of a running cluster and starts it again after a pause; its data is in etcd.
 ///
 /// # Errors
-/// When there is none, or it does not start or answer again.
+/// Fails if the cluster has no API server, or the new process does not start or answer.
 pub fn restart_api_server(progress: &Progress, layout: &Layout, pause: Duration) -> Result<()> {
     let tools = Tools::locate()?;
     let mut state = State::load(layout)?;
@@ -140,7 +141,7 @@ pub fn restart_api_server(progress: &Progress, layout: &Layout, pause: Duration)
     })
 }
 
-/// The controllers, among them the one that gives every namespace its service account.
+/// Returns the kube-controller-manager daemon.
 pub(super) fn controllers(layout: &Layout, tools: &Tools, credentials: &Credentials) -> Daemon {
     let name = "kube-controller-manager";
     daemon(
@@ -168,7 +169,7 @@ pub(super) fn controllers(layout: &Layout, tools: &Tools, credentials: &Credenti
     )
 }
 
-/// The scheduler.
+/// Returns the kube-scheduler daemon.
 pub(super) fn scheduler(layout: &Layout, tools: &Tools, credentials: &Credentials) -> Daemon {
     daemon(
         layout,
@@ -179,13 +180,13 @@ pub(super) fn scheduler(layout: &Layout, tools: &Tools, credentials: &Credential
             flag("leader-elect", false),
             flag("secure-port", 0),
             flag("profiling", false),
-            // It can miss that the claim of a pod was bound, and by default looks again after five minutes.
+            // The scheduler can miss that a pod's claim was bound, and by default retries the pod only after five minutes.
             flag("pod-max-in-unschedulable-pods-duration", "5s"),
         ],
     )
 }
 
-/// The provisioner of volumes. It runs a copy of this program, because the cluster may outlive the next build.
+/// Returns the volume provisioner daemon. It runs a copy of the current executable, which the next build may replace.
 pub(super) fn volumes(layout: &Layout, credentials: &Credentials) -> Result<Daemon> {
     let name = "volume-provisioner";
     let directory = layout.state().join("bin");
@@ -201,7 +202,7 @@ pub(super) fn volumes(layout: &Layout, credentials: &Credentials) -> Result<Daem
     Ok(daemon(layout, name, program, arguments))
 }
 
-/// A process in the host's network namespace.
+/// Returns a daemon that runs `program` in the host's network namespace.
 pub(super) fn daemon(
     layout: &Layout,
     name: &str,
@@ -217,12 +218,12 @@ pub(super) fn daemon(
     }
 }
 
-/// Spells `--name=value`.
+/// Formats a command-line flag as `--name=value`.
 pub(super) fn flag(name: &str, value: impl std::fmt::Display) -> String {
     format!("--{name}={value}")
 }
 
-/// Says whether the API server answers, and if not, with what.
+/// Succeeds if the API server's `/readyz` does. The error includes kubectl's output.
 pub(super) fn is_ready(kubectl: &Path, kubeconfig: &Path) -> Result<()> {
     shell::run(
         Command::new(kubectl)
@@ -237,7 +238,7 @@ fn etcd_client(layout: &Layout) -> String {
     etcd_url(layout, ETCD_PORTS.0)
 }
 
-/// Each satellite adds its number to the port.
+/// Returns an etcd URL on loopback. A satellite (a further cluster on this machine) adds its number to `port`.
 fn etcd_url(layout: &Layout, port: u16) -> String {
     let offset = layout.satellite().map_or(0, u16::from);
     format!("http://127.0.0.1:{}", port + offset)

@@ -21,17 +21,17 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// Those of a cluster that has them already.
+    /// Locates the credential files of an existing cluster.
     pub(super) fn at(layout: &Layout) -> Self {
         Self {
             directory: layout.state().join("credentials"),
         }
     }
 
-    /// Makes the token file, the signing key and a kubeconfig for each part.
+    /// Creates the token file, the service account signing key, and a kubeconfig for each component.
     ///
     /// # Errors
-    /// When a file cannot be written or openssl fails.
+    /// Fails if a file cannot be written or openssl fails.
     pub(super) fn create(layout: &Layout) -> Result<Self> {
         let credentials = Self::at(layout);
         fs::create_dir_all(&credentials.directory)?;
@@ -64,54 +64,54 @@ impl Credentials {
         Ok(credentials)
     }
 
-    /// The API server's list of tokens.
+    /// Path of the API server's static token file.
     pub(super) fn tokens(&self) -> PathBuf {
         self.directory.join("tokens.csv")
     }
 
-    /// The key that signs service accounts' tokens.
+    /// Path of the private key that signs service account tokens.
     pub(super) fn signing_key(&self) -> PathBuf {
         self.directory.join("service-accounts.key")
     }
 
-    /// The key that checks service accounts' tokens.
+    /// Path of the public key that verifies service account tokens.
     pub(super) fn signing_key_public(&self) -> PathBuf {
         self.directory.join("service-accounts.pub")
     }
 
-    /// Where the API server puts the certificate that it makes for itself.
+    /// The directory in which the API server stores its self-signed serving certificate.
     pub(super) fn certificates(&self) -> PathBuf {
         self.directory.join("certificates")
     }
 
-    /// The authority behind that certificate: the API server appends it to the certificate's file.
+    /// Path of the CA bundle for the API server. This is its certificate file, to which it appends the CA.
     pub(super) fn authority(&self) -> PathBuf {
         self.certificates().join("apiserver.crt")
     }
 
-    /// The API server's certificates, its own first, and the key for it.
+    /// Returns the paths of the API server's certificate chain (leaf first) and of its private key.
     pub(super) fn of_api_server(layout: &Layout) -> (PathBuf, PathBuf) {
         let credentials = Self::at(layout);
         let key = credentials.certificates().join("apiserver.key");
         (credentials.authority(), key)
     }
 
-    /// For the controllers, the scheduler, the volumes and the name server.
+    /// Path of the kubeconfig that the controller manager, the scheduler, the volume provisioner and the DNS server share.
     pub(super) fn control_plane(&self) -> PathBuf {
         self.directory.join("control-plane.kubeconfig")
     }
 
-    /// For every kube-proxy.
+    /// Path of the kubeconfig that all kube-proxies share.
     pub(super) fn proxy(&self) -> PathBuf {
         self.directory.join("kube-proxy.kubeconfig")
     }
 
-    /// For the kubelet of one node.
+    /// Path of the kubeconfig for the kubelet of `node`.
     pub(super) fn kubelet(&self, node: &Node) -> PathBuf {
         self.directory.join(format!("{}.kubeconfig", node.name))
     }
 
-    /// Writes a kubeconfig; JSON is YAML too.
+    /// Writes a kubeconfig as JSON, which is valid YAML.
     fn write_kubeconfig(
         &self,
         layout: &Layout,

@@ -8,7 +8,7 @@ use crate::cluster::firewall::FirewallRule;
 use crate::cluster::layout::Node;
 use crate::delay::DelayQueue;
 
-/// Delays the packets that a node sends to the pods of other nodes, until it is dropped.
+/// Delays the packets that a node sends to the pods of other nodes. Dropping the value ends the delay.
 #[derive(Debug)]
 pub struct EgressDelay {
     _rule: FirewallRule,
@@ -16,10 +16,11 @@ pub struct EgressDelay {
 }
 
 impl EgressDelay {
-    /// Starts the delay. If the queue fails, packets pass at once, so the caller should measure the latency.
+    /// Starts delaying packets. If the netfilter queue fails, packets pass undelayed, so the caller should measure the
+    /// latency.
     ///
     /// # Errors
-    /// When the node does not exist, or the kernel lacks the target `NFQUEUE`.
+    /// Fails if the node does not exist, or the kernel lacks the iptables target `NFQUEUE`.
     pub fn start(node: &Node, delay: Duration) -> Result<Self> {
         Ok(Self {
             _rule: FirewallRule::outgoing(node, &DelayQueue::target())?,

@@ -34,10 +34,11 @@ const TTL_SECONDS: u32 = 30;
 /// TTL of cached NXDOMAIN responses. It is short because a new pod looks up its peers before their records exist.
 const DENIAL_TTL_SECONDS: u32 = 1;
 
-/// Describes the name server and writes its configuration. It also answers for the shared domains of `neighbours`.
+/// Writes the Corefile, and returns the DNS daemon to start. It also resolves the Services and pods of the clusters in
+/// `neighbours`, each under its `Layout::shared_domain`.
 ///
 /// # Errors
-/// When the configuration cannot be written.
+/// Fails if the configuration cannot be written.
 pub(super) fn server(layout: &Layout, tools: &Tools, neighbours: &[Layout]) -> Result<Daemon> {
     let host = layout.addresses().host;
     let block = |zones: &str, source: &Layout, more: &str| {
@@ -72,11 +73,11 @@ pub(super) fn server(layout: &Layout, tools: &Tools, neighbours: &[Layout]) -> R
     ))
 }
 
-/// Restarts the name server of each of the running `satellites` with the shared domains of all of them. The caller must
-/// be in the network namespace of the bridge.
+/// Lets the running clusters in `satellites` resolve each other's Services and pods, by restarting their DNS servers. The
+/// caller must be in the network namespace of the bridge.
 ///
 /// # Errors
-/// When a name server does not become ready, with the end of its log.
+/// Fails if a DNS server does not become ready. The error includes the end of its log.
 pub fn share_names(satellites: &[Layout]) -> Result<()> {
     let tools = Tools::locate()?;
     for layout in satellites {
@@ -97,10 +98,10 @@ pub fn share_names(satellites: &[Layout]) -> Result<()> {
     Ok(())
 }
 
-/// Writes the resolver file that kubelets derive the pods' from, and returns its path.
+/// Writes the `resolv.conf` from which kubelets derive the DNS configuration of pods, and returns its path.
 ///
 /// # Errors
-/// When it cannot be written.
+/// Fails if the file cannot be written.
 pub(super) fn resolver_file(layout: &Layout) -> Result<PathBuf> {
     let path = layout.state().join("resolv.conf");
     fs::write(&path, format!("nameserver {}\n", layout.addresses().host))?;

@@ -47,7 +47,7 @@ fn host_has_runtime() -> bool {
     HOST_RUNTIME.iter().any(|path| Path::new(path).exists())
 }
 
-/// Returns those directories that a cluster would bring to this machine, and `down` may remove.
+/// Returns the hard-coded host directories that do not exist yet. The cluster will create them, so `down` may remove them.
 pub(super) fn absent_directories() -> Vec<PathBuf> {
     FIXED_DIRECTORIES
         .iter()
@@ -56,24 +56,24 @@ pub(super) fn absent_directories() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Stops and removes everything of the cluster, including its satellites.
+/// Stops the cluster and removes all its resources, including the satellite clusters on its bridge.
 ///
 /// # Errors
-/// When something cannot be removed. Another call goes on from there.
+/// Fails if a resource cannot be removed. Calling the function again resumes the teardown.
 pub(super) fn down(progress: &Progress, layout: &Layout) -> Result<()> {
     if layout.satellite().is_none() {
         for satellite in layout.satellites().iter().filter(|s| s.state().exists()) {
             down(progress, satellite)?;
         }
     }
-    // A broken state file must not keep the rest from being removed.
+    // A corrupt state file must not prevent the teardown.
     let state = State::load(layout).unwrap_or_else(|error| {
         progress.say(format!("{error:#}; going by what is found"));
         State::default()
     });
     progress.say("stopping the cluster's processes");
-    // Nothing here has data that outlives it, so nothing is asked to end in order. But kubelets go
-    // first, so that nobody starts again what ends now; then the containers.
+    // All data is discarded, so no process needs a graceful shutdown. Kill the kubelets before the containers, which they
+    // would otherwise restart.
     let recorded = |prefix: &str| -> Vec<Identity> {
         let chosen = state
             .processes
@@ -106,19 +106,19 @@ pub(super) fn down(progress: &Progress, layout: &Layout) -> Result<()> {
     }
     network::remove(layout)?;
     remove_traces(layout)?;
-    // All clusters of the machine use these: the shims of the others listen in /run/containerd.
+    // All clusters on the machine share the sysctls and the hard-coded directories, such as /run/containerd.
     if !another_cluster_runs(layout) {
         kernel::restore(&state.settings)?;
         for directory in &state.new_directories {
             remove_fixed(directory)?;
         }
     }
-    // The state file is in the last one, so that a failure before leaves it for another call.
+    // Remove the state directory last, so that the state file is available for a retry if an earlier step fails.
     for directory in [layout.run(), layout.state()] {
         remove_directory(directory)?;
     }
     if let Some(parent) = layout.run().parent() {
-        // Another cluster's files may be there.
+        // The parent directory stays if it still contains another cluster's files.
         fs::remove_dir(parent).or_else(|error| {
             let expected = [ErrorKind::NotFound, ErrorKind::DirectoryNotEmpty];
             if expected.contains(&error.kind()) {
@@ -137,10 +137,10 @@ fn another_cluster_runs(layout: &Layout) -> bool {
     clusters.any(|cluster| cluster.path() != layout.run())
 }
 
-/// Returns everything of the cluster that is still there.
+/// Lists the cluster's remaining processes, mounts, cgroups, network resources and directories.
 ///
 /// # Errors
-/// When the machine's lists cannot be read.
+/// Fails if the machine's mounts cannot be listed.
 pub(super) fn leftovers(layout: &Layout) -> Result<Vec<String>> {
     let mut found: Vec<String> = processes::discover(layout)
         .into_iter()
@@ -166,9 +166,10 @@ pub(super) fn leftovers(layout: &Layout) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Removes what upstream's programs leave in directories of the machine.
+/// Removes the shim sockets, CNI results and log symlinks that the cluster leaves in hard-coded host directories.
 fn remove_traces(layout: &Layout) -> Result<()> {
-    // Those of other clusters are there, too, and the kernel lists a socket in its own network namespace only.
+    // Other clusters keep their shim sockets in the same directory, so remove only dead sockets. Connecting is the only test
+    // for that, because the kernel lists a socket only in its own network namespace.
     if !host_has_runtime() {
         remove_files(SHIM_SOCKETS, |path| {
             UnixStream::connect(path)
@@ -191,7 +192,7 @@ fn remove_files(directory: &str, chosen: impl Fn(&Path) -> bool) -> Result<()> {
     };
     for entry in entries {
         let path = entry?.path();
-        // Another cluster that is being taken down may be faster.
+        // The concurrent teardown of another cluster may have removed the file already.
         if chosen(&path)
             && let Err(error) = fs::remove_file(&path)
             && error.kind() != ErrorKind::NotFound
@@ -210,7 +211,7 @@ fn remove_fixed(directory: &Path) -> Result<()> {
         return Ok(());
     }
     if directory == Path::new(NAMESPACES) {
-        // Someone else may have made a namespace since.
+        // Keep /run/netns if another program has created a network namespace in it.
         if fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
             return Ok(());
         }

@@ -44,7 +44,7 @@ type Body = Either<Incoming, Full<Bytes>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProxyAction {
     Passes,
-    /// Fails with this status without being executed.
+    /// The request is not executed, and fails with this HTTP status.
     Refused(StatusCode),
     /// The request is executed, but the client receives a 500 error.
     Denied,
@@ -76,7 +76,7 @@ impl FaultCounts {
         count.fetch_add(1, Relaxed);
     }
 
-    /// The smallest of the faults' counts: below one, something was not tested.
+    /// Returns how often the rarest kind of fault was injected. Zero means that some kind was not tested.
     pub fn rarest(&self) -> u64 {
         let faults = [
             &self.conflicts,
@@ -115,17 +115,17 @@ impl std::fmt::Display for FaultCounts {
 pub struct FaultyApiProxy {
     layout: Layout,
     dealt: Arc<FaultCounts>,
-    // Dropped last: ends all connections.
+    // Dropping the runtime closes all proxied connections, so this field comes last.
     _runtime: Runtime,
 }
 
 impl FaultyApiProxy {
-    /// Stands between the pods and the API server; for a process inside of the first node's network.
+    /// Starts the proxy, and redirects the pods' API requests to it. The caller must be in the first node's network namespace.
     ///
-    /// Connections that are open stay as they are.
+    /// Connections that are already open bypass the proxy.
     ///
     /// # Errors
-    /// When it cannot listen, or a node cannot be reached.
+    /// Fails if the proxy cannot listen, or a node's iptables rule cannot be added.
     pub fn start(layout: &Layout, seed: u64) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -146,7 +146,7 @@ impl FaultyApiProxy {
         Ok(bad)
     }
 
-    /// What was dealt out.
+    /// Returns the counts of the faults injected so far.
     pub fn dealt(&self) -> &FaultCounts {
         &self.dealt
     }
@@ -162,7 +162,7 @@ impl Drop for FaultyApiProxy {
     }
 }
 
-/// Adds or removes a node's rule.
+/// Inserts (`-I`) or deletes (`-D`) the DNAT rule that redirects a node's API traffic to the proxy.
 fn redirect(layout: &Layout, node: &Node, action: &str) -> Result<()> {
     let to = format!("{}:{PORT}", layout.node(1)?.address());
     let rule = [
@@ -224,7 +224,7 @@ impl Proxy {
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         let writes = !matches!(*method, Method::GET | Method::HEAD);
         let fate = match random.below(1000) / PER_MILLE {
-            // A conflict is the answer to a write.
+            // Only writes can fail with 409 Conflict.
             0 if writes => ProxyAction::Refused(StatusCode::CONFLICT),
             1 => ProxyAction::Refused(StatusCode::TOO_MANY_REQUESTS),
             2 => ProxyAction::Refused(StatusCode::INTERNAL_SERVER_ERROR),
@@ -257,7 +257,7 @@ impl Proxy {
             .await?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        // Ends with the answer's body, and its error is that of whoever reads it.
+        // This task ends with the response body. The reader of the body sees any connection error.
         tokio::spawn(connection);
         Ok(sender.send_request(request).await?)
     }
@@ -275,7 +275,7 @@ async fn serve(proxy: Arc<Proxy>, listener: TcpListener) {
                 let proxy = proxy.clone();
                 async move { proxy.answer(request).await }
             });
-            // An error is either a connection that was to be cut or one that its client has closed.
+            // Ignore errors: either the proxy has cut the connection on purpose, or the client has closed it.
             let served = hyper::server::conn::http1::Builder::new()
                 .serve_connection(TokioIo::new(stream), service)
                 .await;
@@ -284,7 +284,7 @@ async fn serve(proxy: Arc<Proxy>, listener: TcpListener) {
     }
 }
 
-/// What the API server says, as its clients understand it.
+/// Builds an error response with a Kubernetes `Status` object, as the API server would send it.
 fn refusal(status: StatusCode) -> Result<Response<Body>> {
     let reason = match status {
         StatusCode::CONFLICT => "Conflict",

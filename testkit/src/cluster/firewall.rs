@@ -19,7 +19,7 @@ impl FirewallRule {
     /// Drops all packets between the pods of `node` and those of other nodes.
     ///
     /// # Errors
-    /// When iptables fails.
+    /// Fails if iptables fails.
     pub fn partition(node: &Node) -> Result<[Self; 2]> {
         Ok([
             Self::incoming(node, "-j DROP")?,
@@ -27,10 +27,10 @@ impl FirewallRule {
         ])
     }
 
-    /// Drops the packets that pods elsewhere send to one TCP port.
+    /// Drops the packets that the pods of other nodes send to a TCP port on `node` or its pods.
     ///
     /// # Errors
-    /// When iptables fails.
+    /// Fails if iptables fails.
     pub fn block_port(node: &Node, port: u16) -> Result<Self> {
         Self::incoming(node, &format!("-p tcp --dport {port} -j DROP"))
     }

@@ -13,10 +13,10 @@ use crate::tools;
 
 /// Imports `archive` into the container runtime of every node of the cluster in use.
 ///
-/// A foreign cluster, one that `KUBECONFIG` names, can take an archive only if it is kind's.
+/// An external cluster, which `KUBECONFIG` names, can import an archive only if it is a kind cluster.
 ///
 /// # Errors
-/// When there is no running cluster, an import fails, or the foreign cluster is not kind's.
+/// Fails if no cluster is running, an import fails, or the external cluster is not a kind cluster.
 pub fn load_image(progress: &Progress, layout: &Layout, archive: &Path) -> Result<()> {
     if !archive.is_file() {
         bail!("{} is not a file", archive.display());

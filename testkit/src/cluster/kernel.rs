@@ -17,10 +17,10 @@ const CHANGED_BY_KUBELET: [&str; 6] = [
     "kernel/keys/root_maxbytes",
 ];
 
-/// Reads the settings as they are now.
+/// Reads the current values of the sysctls that a kubelet overwrites.
 ///
 /// # Errors
-/// When one that exists cannot be read.
+/// Fails if an existing sysctl cannot be read.
 pub(super) fn note() -> Result<Vec<Setting>> {
     CHANGED_BY_KUBELET
         .iter()
@@ -35,10 +35,10 @@ pub(super) fn note() -> Result<Vec<Setting>> {
         .collect()
 }
 
-/// Puts settings back.
+/// Restores sysctls to their saved values.
 ///
 /// # Errors
-/// When one cannot be written.
+/// Fails if a sysctl cannot be written.
 pub(super) fn restore(settings: &[Setting]) -> Result<()> {
     for setting in settings {
         if fs::read_to_string(&setting.path).is_ok_and(|now| now.trim() != setting.before) {

@@ -11,8 +11,8 @@ use super::Layout;
 use crate::progress::Progress;
 use crate::shell;
 
-/// The kubeconfig of the kind cluster. The file is created empty before the cluster, and so proves that a cluster of
-/// this name is the demo's. kind fills it when the cluster is complete.
+/// Path of the kind cluster's kubeconfig. The demo creates the file empty before the cluster, as proof that it owns the
+/// cluster. kind fills the file once the cluster is complete.
 pub fn kubeconfig(layout: &Layout) -> PathBuf {
     layout.state().with_extension("kind")
 }
@@ -22,10 +22,10 @@ pub fn is_available() -> bool {
     shell::find("kind").is_some() && shell::call("docker", &["info"]).is_ok()
 }
 
-/// Creates a cluster with one worker in each zone, unless the demo has a complete one. Replaces an incomplete one.
+/// Creates the demo's kind cluster with one worker in each zone, unless it exists. Replaces a half-created cluster.
 ///
 /// # Errors
-/// When kind fails, or has a cluster of this name that the demo did not create.
+/// Fails if kind fails, or has a cluster of this name that the demo did not create.
 pub fn ensure(progress: &Progress, layout: &Layout) -> Result<()> {
     let name = layout.name();
     let exists = shell::call("kind", &["get", "clusters"])?
@@ -64,7 +64,7 @@ fn create(progress: &Progress, layout: &Layout) -> Result<()> {
     command
         .args(["--wait", "5m", "--config"])
         .arg(config.path());
-    // kind shows its progress on the terminal.
+    // Inherit the terminal, so that the user sees kind's progress.
     let status = command.status().context("cannot start kind")?;
     ensure!(
         status.success(),
@@ -73,10 +73,10 @@ fn create(progress: &Progress, layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the cluster.
+/// Deletes the kind cluster and its kubeconfig.
 ///
 /// # Errors
-/// When kind fails.
+/// Fails if kind fails.
 pub fn delete(progress: &Progress, layout: &Layout) -> Result<()> {
     progress.say("deleting the kind cluster");
     shell::run(&mut kind("delete", layout))?;

@@ -12,10 +12,10 @@ use crate::cluster::layout::{Layout, Node, addresses};
 use crate::cluster::processes::Daemon;
 use crate::tools::Tools;
 
-/// Describes the kubelet of a node and writes its configuration.
+/// Writes the kubelet configuration of a node, and returns the daemon to start.
 ///
 /// # Errors
-/// When the configuration cannot be written.
+/// Fails if the configuration cannot be written.
 pub(super) fn kubelet(
     layout: &Layout,
     tools: &Tools,
@@ -49,14 +49,14 @@ pub(super) fn kubelet(
     })
 }
 
-/// The kubelet's port is reachable from the cluster's own namespaces only, and the API server knows
-/// no certificate to show to it, so everybody there may use it.
+/// Builds the `KubeletConfiguration`. It allows anonymous requests, because the API server has no client certificate for
+/// kubelets. The kubelet's port is reachable only from the cluster's network namespaces.
 fn configuration(layout: &Layout, node: &Node) -> Result<serde_json::Value> {
     let socket = format!("unix://{}", node.containerd_socket().display());
     Ok(json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        // How soon a changed ConfigMap or Secret is in the pods; a minute by default.
+        // The interval at which changed ConfigMaps and Secrets reach the pods. The default is a minute.
         "syncFrequency": "10s",
         "address": node.address(),
         "authentication": { "anonymous": { "enabled": true }, "webhook": { "enabled": false } },
@@ -67,7 +67,7 @@ fn configuration(layout: &Layout, node: &Node) -> Result<serde_json::Value> {
         "clusterDomain": CLUSTER_DOMAIN,
         "containerRuntimeEndpoint": socket,
         "enforceNodeAllocatable": [],
-        // All nodes share one disk, and images come from an archive: nothing may be cleaned up.
+        // Disable eviction and image garbage collection: all nodes share one disk, and images cannot be pulled again.
         "evictionHard": { "imagefs.available": "0%", "nodefs.available": "0%",
             "nodefs.inodesFree": "0%", "imagefs.inodesFree": "0%", "memory.available": "0%" },
         "imageGCHighThresholdPercent": 100,
@@ -81,8 +81,8 @@ fn configuration(layout: &Layout, node: &Node) -> Result<serde_json::Value> {
     }))
 }
 
-/// Describes the kube-proxy of a node. Three of the settings that it would make do not exist inside
-/// of a network namespace.
+/// Returns the kube-proxy daemon of a node. Its three conntrack settings are disabled, because their sysctls are not available
+/// in a network namespace.
 pub(super) fn proxy(
     layout: &Layout,
     tools: &Tools,

@@ -39,7 +39,7 @@ pub struct Addresses {
     pub iptables: &'static str,
 }
 
-/// The addresses of a main cluster, in the family that the environment selects.
+/// Returns the addresses of a main (not a satellite) cluster: IPv6 if `QUORATE_E2E_IPV6` is set, otherwise IPv4.
 pub fn addresses() -> Addresses {
     match std::env::var_os(IPV6) {
         None => Addresses {
@@ -75,7 +75,7 @@ const KUBELET_ROOT_MAX_BYTES: usize = 107 - "/pod-resources/1234567890.sock".len
 /// Maximum length of a cluster name, so that derived interface names fit the kernel's limit of 15 bytes.
 const NAME_MAX_BYTES: usize = 10;
 
-/// The places of one cluster.
+/// The names, addresses and paths of one test cluster.
 #[derive(Debug, Clone)]
 pub struct Layout {
     name: String,
@@ -84,16 +84,16 @@ pub struct Layout {
     cache: PathBuf,
     /// Name of the cluster that owns the bridge.
     main: String,
-    /// Number of the satellite, from 1; `None` for a main cluster.
+    /// For a satellite (a one-node cluster on a main cluster's bridge), its number from 1; `None` for a main cluster.
     satellite: Option<u8>,
 }
 
-/// The places of one node.
+/// The names, addresses and paths of one node.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// The number, from 1.
+    /// The node's number, from 1.
     pub number: u8,
-    /// The name in Kubernetes.
+    /// The name of the Node object.
     pub name: String,
     cluster: String,
     satellite: Option<u8>,
@@ -102,10 +102,10 @@ pub struct Node {
 }
 
 impl Layout {
-    /// Lays out a cluster of this name below the cache directory.
+    /// Creates the layout of the cluster `name`, with its files in the cache directory.
     ///
     /// # Errors
-    /// When the name is not 1 to 10 of `a-z 0-9 -`, or the cache directory's path is too long.
+    /// Fails unless the name has 1 to 10 characters from `a-z 0-9 -`, or if the cache directory's path is too long.
     pub fn new(name: &str) -> Result<Self> {
         let good = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if name.is_empty() || name.len() > NAME_MAX_BYTES || !name.bytes().all(good) {
@@ -117,7 +117,7 @@ impl Layout {
     }
 
     fn at(cache: PathBuf, main: &str, satellite: Option<u8>) -> Self {
-        // No main cluster has an underscore in its name.
+        // A satellite's name cannot collide with that of a main cluster, which never contains an underscore.
         let name = satellite.map_or_else(|| main.to_owned(), |number| format!("{main}_{number}"));
         Self {
             state: cache.join("clusters").join(&name),
@@ -149,18 +149,19 @@ impl Layout {
         Ok(())
     }
 
-    /// The satellites on this cluster's bridge, whether they run or not.
+    /// Returns the layouts of all satellites, running or not. A satellite is a one-node cluster on this cluster's bridge.
     pub fn satellites(&self) -> Vec<Self> {
         let satellite = |number| Self::at(self.cache.clone(), &self.main, Some(number));
         (1..=SATELLITE_COUNT).map(satellite).collect()
     }
 
-    /// Number of the satellite, from 1; `None` for a main cluster.
+    /// For a satellite (a one-node cluster on a main cluster's bridge), its number from 1; `None` for a main cluster.
     pub fn satellite(&self) -> Option<u8> {
         self.satellite
     }
 
-    /// The DNS domain under which all satellites resolve this one's Services and pods; `None` for a main cluster.
+    /// The DNS domain under which other satellite clusters resolve this cluster's Services and pods; `None` for a main
+    /// cluster.
     pub fn shared_domain(&self) -> Option<String> {
         self.satellite.map(|number| format!("cluster{number}.test"))
     }
@@ -178,66 +179,67 @@ impl Layout {
         &self.name
     }
 
-    /// What outlives the processes: data, logs, credentials, `state.json`.
+    /// The directory for persistent files: data, logs, credentials and `state.json`.
     pub fn state(&self) -> &Path {
         &self.state
     }
 
-    /// Sockets and the runtimes' volatile state, on a file system of memory.
+    /// The directory for sockets and the container runtimes' volatile state, below `/run`.
     pub fn run(&self) -> &Path {
         &self.run
     }
 
-    /// Where the programs are that a cluster consists of.
+    /// The directories that contain the executables of the cluster's components.
     pub fn programs(&self) -> [PathBuf; 4] {
         let [bin, conda, debian] = ["bin", "conda", "debian"].map(|name| self.cache.join(name));
         [bin, conda, debian, self.state.join("bin")]
     }
 
-    /// The log of one process.
+    /// Path of the log file of `process`.
     pub fn log(&self, process: &str) -> PathBuf {
         self.state.join("logs").join(format!("{process}.log"))
     }
 
-    /// What users' kubectl reads.
+    /// Path of the administrator's kubeconfig.
     pub fn kubeconfig(&self) -> PathBuf {
         self.state.join("kubeconfig")
     }
 
-    /// Where persistent volumes are.
+    /// The directory that contains the persistent volumes.
     pub fn volumes(&self) -> PathBuf {
         self.state.join("volumes")
     }
 
-    /// The lock that `up` and `down` hold. It lies beside the state, which `down` removes.
+    /// Path of the lock file that `up` and `down` hold. It is outside the state directory, which `down` removes.
     pub fn lock(&self) -> PathBuf {
         self.state.with_extension("lock")
     }
 
-    /// The bridge that joins the nodes.
+    /// The name of the Linux bridge that connects the nodes.
     pub fn bridge(&self) -> String {
         format!("qr-{}", self.main)
     }
 
-    /// All nodes.
+    /// Returns all Kubernetes nodes of the cluster.
     pub fn nodes(&self) -> Vec<Node> {
         let count = self.satellite.map_or(NODE_COUNT, |_| 1);
         let node = |number| self.named(number, format!("node{number}"));
         (1..=count).map(node).collect()
     }
 
-    /// Machines on the bridge that do not belong to Kubernetes. They exist only while a check needs them.
+    /// Returns the simulated machines on the bridge that are not Kubernetes nodes. They exist only while a test needs them.
     pub fn machines(&self) -> Vec<Node> {
         let machine = |number| self.named(NODE_COUNT + number, format!("machine{number}"));
         (1..=MACHINE_COUNT).map(machine).collect()
     }
 
-    /// The nodes and the machines.
+    /// Returns all hosts on the bridge: the Kubernetes nodes, and the simulated machines outside Kubernetes.
     pub(super) fn nodes_and_machines(&self) -> Vec<Node> {
         [self.nodes(), self.machines()].concat()
     }
 
-    /// The nodes whose pods can reach each other: those of this cluster, or those of all satellites.
+    /// Returns the nodes with routes to each other's pods: this cluster's nodes, or for a satellite the nodes of all
+    /// satellites.
     pub(super) fn routed_nodes(&self) -> Vec<Node> {
         match self.satellite {
             None => self.nodes(),
@@ -256,10 +258,10 @@ impl Layout {
         }
     }
 
-    /// One node by its number.
+    /// Returns the node with this number.
     ///
     /// # Errors
-    /// When there is no such node.
+    /// Fails if the cluster has no such node.
     pub fn node(&self, number: u8) -> Result<Node> {
         match self.nodes().into_iter().find(|node| node.number == number) {
             Some(node) => Ok(node),
@@ -268,7 +270,7 @@ impl Layout {
     }
 }
 
-/// The host's address for a cluster. The addresses for the satellites follow that for the main cluster.
+/// Returns the host's address on the bridge. A satellite cluster adds its number to the main cluster's address.
 fn host_address(satellite: Option<u8>) -> IpAddr {
     let offset = satellite.unwrap_or(0);
     match addresses().host {
@@ -278,12 +280,12 @@ fn host_address(satellite: Option<u8>) -> IpAddr {
 }
 
 impl Node {
-    /// The node's address on the bridge: the host's, with its number as a further digit.
+    /// The node's address on the bridge: the host's address with the node's number appended, such as `172.30.0.12`.
     pub fn address(&self) -> String {
         format!("{}{}", host_address(self.satellite), self.number)
     }
 
-    /// The node's part of the pod network.
+    /// The node's pod CIDR.
     pub fn pod_network(&self) -> String {
         let subnet = 10 * self.satellite.unwrap_or(0) + self.number;
         match addresses().host {
@@ -297,42 +299,42 @@ impl Node {
         format!("zone-{}", self.number)
     }
 
-    /// The name of its network namespace.
+    /// The name of the node's network namespace.
     pub fn namespace(&self) -> String {
         format!("{}-{}", self.cluster, self.name)
     }
 
-    /// The file that holds its network namespace.
+    /// Path of the node's network namespace file.
     pub fn namespace_path(&self) -> PathBuf {
         Path::new("/var/run/netns").join(self.namespace())
     }
 
-    /// The host's end of the cable into its namespace.
+    /// The name of the host's end of the node's veth pair.
     pub fn cable(&self) -> String {
         format!("qr-{}-{}", self.cluster, self.number)
     }
 
-    /// Its cgroup, relative to each hierarchy's root.
+    /// The node's cgroup, relative to the root of each hierarchy.
     pub fn cgroup(&self) -> String {
         format!("qr-{}-{}", self.cluster, self.name)
     }
 
-    /// Its files that outlive its processes.
+    /// The directory for the node's persistent files.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Its volatile files.
+    /// The directory for the node's sockets and other volatile files.
     pub fn run(&self) -> &Path {
         &self.run
     }
 
-    /// The kubelet's directory.
+    /// The kubelet's root directory.
     pub fn kubelet_root(&self) -> PathBuf {
         self.root.join("kubelet")
     }
 
-    /// Where containerd answers.
+    /// Path of containerd's socket.
     pub fn containerd_socket(&self) -> PathBuf {
         self.run.join("containerd.sock")
     }

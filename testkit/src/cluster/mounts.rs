@@ -10,7 +10,7 @@ use crate::linux;
 /// Returns every mount point below the directories, in the order of mounting.
 ///
 /// # Errors
-/// When the kernel's list cannot be read.
+/// Fails if `/proc/self/mountinfo` cannot be read.
 pub(super) fn below(directories: &[&Path]) -> Result<Vec<PathBuf>> {
     let list = fs::read_to_string("/proc/self/mountinfo").context("cannot list mounts")?;
     Ok(list
@@ -25,10 +25,10 @@ pub(super) fn below(directories: &[&Path]) -> Result<Vec<PathBuf>> {
         .collect())
 }
 
-/// Unmounts everything below the directories, the latest first.
+/// Lazily unmounts every mount point below the directories, in reverse order of mounting.
 ///
 /// # Errors
-/// When a mount stays.
+/// Fails if a file system cannot be unmounted.
 pub(super) fn unmount_below(directories: &[&Path]) -> Result<()> {
     for mount in below(directories)?.into_iter().rev() {
         linux::detach(&mount).with_context(|| format!("cannot unmount {}", mount.display()))?;
@@ -36,7 +36,7 @@ pub(super) fn unmount_below(directories: &[&Path]) -> Result<()> {
     Ok(())
 }
 
-/// Undoes the kernel's octal escapes of blanks and backslashes.
+/// Decodes the octal escapes of whitespace and backslashes in a field of `/proc/self/mountinfo`.
 fn unescaped(field: &str) -> String {
     [
         ("\\040", " "),

@@ -24,10 +24,10 @@ use anyhow::{Context, Result, anyhow, bail};
 use crate::cluster::layout::{Layout, Node, addresses};
 use crate::{linux, shell};
 
-/// Builds the network.
+/// Creates the cluster's bridge, network namespaces and routes.
 ///
 /// # Errors
-/// When a part cannot be made, for example because another cluster's bridge has the addresses.
+/// Fails if a step fails, for example because another cluster's bridge has the same address.
 pub fn create(layout: &Layout) -> Result<()> {
     let bridge = layout.bridge();
     let host = layout.addresses().host.to_string();
@@ -62,7 +62,7 @@ pub fn create(layout: &Layout) -> Result<()> {
 /// Creates the namespace of a node or machine on the bridge, with routes to the pods of the other nodes.
 ///
 /// # Errors
-/// When the namespace exists, or the bridge does not.
+/// Fails if the namespace exists already, or the bridge does not exist.
 pub fn attach(layout: &Layout, node: &Node) -> Result<()> {
     let (namespace, cable) = (node.namespace(), node.cable());
     ip(&["netns", "add", &namespace])?;
@@ -90,7 +90,7 @@ pub fn attach(layout: &Layout, node: &Node) -> Result<()> {
     inside(node, &["sysctl", "-qw", forwarding])
 }
 
-/// An IPv6 address could not be bound until its duplicate address detection has ended.
+/// Adds `address` to `device`. Disables IPv6 duplicate address detection, during which no socket could bind the address.
 fn add_address(address: &str, device: &str, ip: impl Fn(&[&str]) -> Result<()>) -> Result<()> {
     let address = format!("{address}/{}", addresses().bridge_prefix);
     let mut words = vec!["address", "add", &address, "dev", device];
@@ -98,10 +98,10 @@ fn add_address(address: &str, device: &str, ip: impl Fn(&[&str]) -> Result<()>) 
     ip(&words)
 }
 
-/// Undoes what [`create`] did, as far as it is there. Processes in the namespaces must be gone.
+/// Removes the namespaces, routes and bridge that [`create`] made, if they exist. Processes in the namespaces must be gone.
 ///
 /// # Errors
-/// When a part that is there cannot be removed.
+/// Fails if an existing resource cannot be removed.
 pub fn remove(layout: &Layout) -> Result<()> {
     layout.nodes_and_machines().iter().try_for_each(detach)?;
     if layout.satellite().is_some() {
@@ -126,7 +126,7 @@ pub fn remove(layout: &Layout) -> Result<()> {
 /// Removes the namespace of a node or machine, if it exists. Its processes must be gone.
 ///
 /// # Errors
-/// When the namespace or its veth pair cannot be removed.
+/// Fails if the namespace or its veth pair cannot be removed.
 pub fn detach(node: &Node) -> Result<()> {
     if node.namespace_path().exists() {
         ip(&["netns", "delete", &node.namespace()])?;
@@ -138,7 +138,7 @@ pub fn detach(node: &Node) -> Result<()> {
     }
 }
 
-/// Returns the parts that are there.
+/// Lists the cluster's network namespaces, interfaces and iptables rule that still exist.
 pub fn leftovers(layout: &Layout) -> Vec<String> {
     let nodes = layout.nodes_and_machines();
     let owns_bridge = layout.satellite().is_none();
@@ -157,18 +157,18 @@ pub fn leftovers(layout: &Layout) -> Vec<String> {
     namespaces.chain(links).chain(rule).collect()
 }
 
-/// Pulls the cable of a node: nothing gets in or out, not even to the API server.
+/// Takes a node's veth link down, which cuts it off from all other nodes and from the API server.
 ///
 /// # Errors
-/// When there is no such cable.
+/// Fails if the node's veth link does not exist.
 pub fn isolate(node: &Node) -> Result<()> {
     ip(&["link", "set", &node.cable(), "down"])
 }
 
-/// Plugs the cable of a node in again.
+/// Brings a node's veth link up again, after [`isolate`].
 ///
 /// # Errors
-/// When there is no such cable.
+/// Fails if the node's veth link does not exist.
 pub fn rejoin(node: &Node) -> Result<()> {
     ip(&["link", "set", &node.cable(), "up"])
 }
@@ -185,27 +185,26 @@ pub fn command_inside(node: &Node, program: impl AsRef<Path>) -> Command {
 /// Runs a command inside of a node's network namespace.
 ///
 /// # Errors
-/// When it fails.
+/// Fails if the command fails.
 pub(super) fn inside(node: &Node, words: &[&str]) -> Result<()> {
     let (program, arguments) = words.split_first().context("an empty command")?;
     shell::run(command_inside(node, program).args(arguments))?;
     Ok(())
 }
 
-/// Set in a process that runs inside of a node's network namespace: the file of the namespace in which
-/// the bridge is.
+/// Environment variable with the path of the host's network namespace. It is set for processes that run in a node's namespace.
 pub const HOST_NAMESPACE: &str = "QUORATE_E2E_HOST_NET";
 
-/// The namespace in which the bridge is, for a process that is inside of a node's.
+/// Returns the path of the host's network namespace, if this process runs in a node's namespace.
 pub(super) fn host_namespace() -> Option<PathBuf> {
     std::env::var_os(HOST_NAMESPACE).map(PathBuf::from)
 }
 
-/// Runs `work` on a thread in the network namespace of the bridge, which reaches every node during a partition between
-/// them. The threads and processes that `work` starts inherit the namespace.
+/// Runs `work` on a thread in the host's network namespace, from which every node is reachable even during a partition between
+/// nodes. The threads and processes that `work` starts inherit the namespace.
 ///
 /// # Errors
-/// When `work` fails or panics, or the namespace cannot be entered.
+/// Fails if `work` fails or panics, or the namespace cannot be entered.
 pub fn on_host<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let enter_and_work = || {
         if let Some(host) = host_namespace() {
@@ -229,13 +228,13 @@ fn ip(arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Whether there is such an interface here. `/sys` would tell of the namespace in which it was mounted.
+/// Whether the host has the network interface `name`. Asks `ip`, because `/sys` shows the namespace in which it was mounted.
 fn has_link(name: &str) -> bool {
     ip(&["link", "show", "dev", name]).is_ok()
 }
 
-/// Lets traffic between nodes pass. Where `bridge-nf-call-iptables` is set, bridged frames go
-/// through the host's FORWARD chain, which Docker, for one, closes.
+/// Inserts, deletes or checks the iptables rule that accepts traffic between nodes. With `bridge-nf-call-iptables`, bridged
+/// frames pass the host's FORWARD chain, whose policy Docker sets to DROP.
 fn firewall(layout: &Layout, action: &str) -> Result<()> {
     let bridge = layout.bridge();
     let rule = ["FORWARD", "-i", &bridge, "-o", &bridge, "-j", "ACCEPT"];

@@ -16,10 +16,10 @@ pub struct NodeOutage {
 }
 
 impl NodeOutage {
-    /// Takes the node away: first its network, so that nobody hears a last word.
+    /// Starts an outage of `node`. Its network goes down first, so that peers see no connection close, as in a power failure.
     ///
     /// # Errors
-    /// When it has no cable, or a process of it cannot be stopped.
+    /// Fails if the node's veth link does not exist, or one of its processes cannot be stopped.
     pub fn new(layout: &Layout, node: &Node) -> Result<Self> {
         let daemons = State::load(layout)?.processes;
         let of_node = format!("-{}", node.name);
@@ -41,10 +41,10 @@ impl NodeOutage {
         Ok(lost)
     }
 
-    /// Gives it back.
+    /// Ends the outage: resumes the node's daemons and reconnects its network.
     ///
     /// # Errors
-    /// When it has no cable any more.
+    /// Fails if the node's veth link no longer exists.
     pub fn comes_back(mut self) -> Result<()> {
         self.undo()
     }
@@ -59,7 +59,7 @@ impl NodeOutage {
 
 impl Drop for NodeOutage {
     fn drop(&mut self) {
-        // It may be undone already; a second time changes nothing.
+        // `undo` is idempotent, so it is harmless if the outage has ended already.
         if let Err(error) = self.undo() {
             eprintln!("node {} stays lost: {error:#}", self.node.name);
         }

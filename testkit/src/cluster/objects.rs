@@ -10,11 +10,11 @@ use serde_json::json;
 use crate::cluster::layout::Layout;
 use crate::shell;
 
-/// Creates the classes `standard`, the default, whose volumes follow their pod to any node, and
-/// `zonal`, whose volumes stay in one zone, as a cloud's disks do.
+/// Creates two storage classes. Volumes of the default class `standard` follow their pod to any node. Volumes of `zonal` stay
+/// in one zone, like cloud disks.
 ///
 /// # Errors
-/// When the API server refuses.
+/// Fails if the API server rejects the objects.
 pub(super) fn create(layout: &Layout, kubectl: &Path) -> Result<()> {
     let class = |name: &str, default: bool, binding: &str, parameters: serde_json::Value| {
         json!({

@@ -35,18 +35,17 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads the identity of a process that is alive now. `None` when there is none, or only the
-    /// remains that its parent has not collected yet.
+    /// Reads the pid and start time of a live process. Returns `None` if the process does not exist or is a zombie.
     pub fn of(pid: i32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The name, in parentheses, may itself hold anything.
+        // The command name, in parentheses, may contain spaces and parentheses, so split at the last `)`.
         let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
         let state = fields.next()?;
         let started = fields.nth(18)?.parse().ok()?;
         (!matches!(state, "Z" | "X")).then_some(Self { pid, started })
     }
 
-    /// Says whether the process is still there.
+    /// Whether the process is still running.
     pub fn is_alive(self) -> bool {
         Self::of(self.pid) == Some(self)
     }
@@ -68,21 +67,21 @@ impl Identity {
 pub struct Daemon {
     /// Path of the executable.
     pub program: PathBuf,
-    /// With which arguments.
+    /// The command-line arguments.
     pub arguments: Vec<String>,
-    /// In which network namespace; `None` is the host's.
+    /// Path of the network namespace to run in; `None` for the host's.
     pub namespace: Option<PathBuf>,
-    /// A directory to look for programs in first.
+    /// A directory to prepend to the `PATH`.
     pub path: Option<PathBuf>,
-    /// Where its output goes.
+    /// The file that receives standard output and standard error.
     pub log: PathBuf,
 }
 
 impl Daemon {
-    /// Starts the process in a session of its own, so that it outlives ours and our terminal.
+    /// Starts the daemon in a new session, so that it outlives the calling process and its terminal.
     ///
     /// # Errors
-    /// When it cannot be started or is gone at once.
+    /// Fails if the daemon cannot be started or exits at once.
     pub fn start(self) -> Result<Identity> {
         let log = File::options()
             .create(true)
@@ -127,10 +126,10 @@ impl Daemon {
     }
 }
 
-/// Kills processes without asking, and waits until all are gone.
+/// Sends SIGKILL to the processes, and waits until all have exited.
 ///
 /// # Errors
-/// When one survives.
+/// Fails if a process is still alive after the timeout.
 pub fn kill(identities: &[Identity]) -> Result<()> {
     for identity in identities {
         identity.kill()?;
@@ -156,8 +155,8 @@ fn gone_within(identities: &[Identity], limit: Duration) -> bool {
     true
 }
 
-/// Finds every process of a cluster without its state file: those in its cgroups, those in its
-/// network namespaces, and those that run one of our programs on its directories.
+/// Finds a cluster's processes without using its state file. A process counts if it is in one of the cluster's cgroups or
+/// network namespaces, or runs a cluster component with one of the cluster's directories in its arguments.
 pub fn discover(layout: &Layout) -> BTreeSet<Identity> {
     let mut pids: BTreeSet<i32> = BTreeSet::new();
     for node in layout.nodes() {
@@ -179,7 +178,7 @@ pub fn discover(layout: &Layout) -> BTreeSet<Identity> {
     pids.into_iter().filter_map(Identity::of).collect()
 }
 
-/// Returns what a process was started as, for a message.
+/// Formats a process's pid and command line for an error message.
 pub fn describe(identity: Identity) -> String {
     let command = fs::read(format!("/proc/{}/cmdline", identity.pid)).unwrap_or_default();
     let text = String::from_utf8_lossy(&command).replace('\0', " ");
@@ -206,7 +205,7 @@ fn serves(layout: &Layout, pid: i32) -> bool {
     })
 }
 
-/// Returns the namespace that a file holds, in the form in which `/proc/PID/ns/net` shows it.
+/// Returns the id of the network namespace file `path`, in the form of the link `/proc/PID/ns/net`: `net:[INODE]`.
 fn namespace_of(path: &Path) -> Option<PathBuf> {
     use std::os::unix::fs::MetadataExt;
     let inode = fs::metadata(path).ok()?.ino();

@@ -43,10 +43,10 @@ pub struct State {
 }
 
 impl State {
-    /// Reads the state; a cluster that was never started has an empty one.
+    /// Reads `state.json`. Returns an empty state if the cluster was never started.
     ///
     /// # Errors
-    /// When the file is there but cannot be read or understood.
+    /// Fails if the file exists but cannot be read or parsed.
     pub fn load(layout: &Layout) -> Result<Self> {
         let path = layout.state().join("state.json");
         if !path.exists() {
@@ -57,10 +57,10 @@ impl State {
             .with_context(|| format!("{} is not a cluster's state", path.display()))
     }
 
-    /// Writes the state in one step, so that no reader finds half of it.
+    /// Writes `state.json` atomically, by renaming a temporary file.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the file cannot be written.
     pub fn save(&self, layout: &Layout) -> Result<()> {
         let path = layout.state().join("state.json");
         let partial = path.with_extension("partial");

@@ -24,10 +24,10 @@ pub struct PodThrottle {
 }
 
 impl PodThrottle {
-    /// Lets so much through to a pod on this node, as `tc` spells it: `150kbit`.
+    /// Limits the traffic to a pod on `node` to `rate`, which is in the syntax of `tc`, such as `150kbit`.
     ///
     /// # Errors
-    /// When the pod is not on the node, or the kernel has no `tbf`.
+    /// Fails if the pod is not on the node, or the kernel lacks the `tbf` qdisc.
     pub fn new(node: &Node, pod_address: &str, rate: &str) -> Result<Self> {
         let slow = Self {
             node: node.clone(),
@@ -51,8 +51,8 @@ impl Drop for PodThrottle {
     }
 }
 
-/// The node's end of the cable to a pod. The kubelet asks each pod how it is, so that its hardware address
-/// is known.
+/// Returns the node's end of a pod's veth pair, by looking up the pod's MAC address. The kubelet's probes keep that address in
+/// the node's neighbour table.
 fn interface(node: &Node, pod_address: &str) -> Result<String> {
     let word =
         |entry: &Value, name: &str| entry.get(name).and_then(Value::as_str).map(str::to_owned);

@@ -24,14 +24,14 @@ use crate::tools::kubernetes::Release;
 /// Timeout of each startup step: ten times what an idle two-core machine needs.
 const WAIT_LIMIT: Duration = Duration::from_secs(180);
 
-/// A path that is hard-coded in the kubelet. Each kubelet deletes and then binds it, and exits if another one binds it in
-/// between.
+/// A socket path that is hard-coded in the kubelet. Each kubelet deletes and then binds the socket, and exits if another
+/// kubelet binds it in between.
 const DEVICE_PLUGIN_SOCKET: &str = "/var/lib/kubelet/device-plugins/kubelet.sock";
 
-/// Starts every part and waits until all nodes are Ready.
+/// Starts all components of the cluster, and waits until all nodes are Ready.
 ///
 /// # Errors
-/// When a part fails; the text carries the end of its log.
+/// Fails if a component does not start. The error includes the end of its log.
 pub(super) fn up(progress: &Progress, layout: &Layout, tools: &Tools) -> Result<()> {
     fs::create_dir_all(layout.state().join("logs"))?;
     fs::create_dir_all(layout.volumes())?;
@@ -107,7 +107,7 @@ pub(super) fn up(progress: &Progress, layout: &Layout, tools: &Tools) -> Result<
     })
 }
 
-/// Says whether a cluster is running with all its processes and nodes.
+/// Whether all of the cluster's processes are alive and all its nodes are Ready.
 pub(super) fn is_healthy(layout: &Layout, tools: &Tools) -> bool {
     let alive = State::load(layout).is_ok_and(|state| {
         !state.processes.is_empty() && state.processes.iter().all(|p| p.identity.is_alive())
@@ -125,7 +125,7 @@ struct ClusterStartup<'a> {
 }
 
 impl ClusterStartup<'_> {
-    /// Starts a process and writes it down before anything else happens.
+    /// Starts a daemon and records it in the state file at once, so that `down` finds it even if the startup fails.
     fn start(&mut self, name: &str, daemon: Daemon) -> Result<Identity> {
         let identity = daemon.start()?;
         self.state.processes.push(StartedProcess {
@@ -136,7 +136,8 @@ impl ClusterStartup<'_> {
         Ok(identity)
     }
 
-    /// Starts a kubelet, and waits until it has bound [`DEVICE_PLUGIN_SOCKET`]. The lock excludes other clusters.
+    /// Starts a kubelet, and waits until it has bound [`DEVICE_PLUGIN_SOCKET`]. A lock keeps other clusters from starting a
+    /// kubelet meanwhile.
     fn start_kubelet(&mut self, name: &str, daemon: Daemon) -> Result<()> {
         let _lock = cache::lock("kubelet-start")?;
         let kubelet = self.start(name, daemon)?;
@@ -149,7 +150,7 @@ impl ClusterStartup<'_> {
         })
     }
 
-    /// Waits for a condition, as long as every process lives.
+    /// Polls `check` until it succeeds. Fails early if one of the cluster's processes exits.
     fn wait(&self, what: &str, check: impl Fn(&Layout) -> Result<()>) -> Result<()> {
         self.progress.wait(what, WAIT_LIMIT, || {
             if let Some(ended) = self.state.processes.iter().find(|p| !p.identity.is_alive()) {
@@ -163,7 +164,7 @@ impl ClusterStartup<'_> {
         })
     }
 
-    /// Gives every runtime the sandbox image, which kubelets need for their first pod.
+    /// Imports the pause image into every node's containerd. A kubelet cannot start any pod without it.
     fn load_pause(&self, tools: &Tools) -> Result<()> {
         self.wait("container runtimes", |layout| {
             containerd::import(layout, &tools.debian.ctr, &tools.kubernetes.pause)

@@ -44,7 +44,7 @@ pub struct Fault {
     pub call: Call,
     /// The fault applies to files whose name contains this string.
     pub name: &'static str,
-    /// The error of these calls.
+    /// The error that the failing calls return.
     pub failure: Failure,
     /// The fault applies only to calls at or after this byte offset in the file.
     pub spared: u64,
@@ -58,10 +58,10 @@ pub struct BadDisk {
 }
 
 impl BadDisk {
-    /// Mounts a disk that is good so far.
+    /// Mounts the file system at `path`, with no fault set.
     ///
     /// # Errors
-    /// When that is not allowed, or the kernel has no FUSE.
+    /// Fails if the user is not root, or the kernel has no FUSE.
     pub fn mounted_at(path: &Path) -> Result<Self> {
         let state = Arc::default();
         // With one thread, a hung fsync blocks all other calls.
@@ -73,15 +73,15 @@ impl BadDisk {
         })
     }
 
-    /// From now on some calls fail; none any more for `None`.
+    /// Sets the fault to inject from now on, or clears it with `None`. Resets the count of failed calls.
     pub fn set(&self, fault: Option<Fault>) {
         let mut state = lock(&self.state);
         state.fault = fault;
         state.hits = 0;
     }
 
-    /// From now on each fsync takes this long, also one in progress. Fsyncs of different files overlap.
-    /// `Duration::MAX` is a hung disk: all other calls wait behind the fsync.
+    /// Makes each fsync take `delay`, including those in progress. Fsyncs of different files overlap. `Duration::MAX`
+    /// simulates a hung disk, on which all other calls wait behind the fsync.
     pub fn delay_syncs(&self, delay: Duration) {
         lock(&self.state).sync_delay = delay;
     }
@@ -96,7 +96,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Reverts one write or resize.
+/// An undo record for one unsynced write or resize.
 #[derive(Debug)]
 struct Undo {
     /// Keeps a deleted file open, so that its inode number is not reused.

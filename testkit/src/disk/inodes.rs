@@ -15,10 +15,11 @@ use rustix::io::Errno;
 
 use super::file_type;
 
-/// The inode number of the next alias, far above those of backing files.
+/// The next inode number for an alias (a further inode for the same file). It is far above the numbers of backing files.
 static NEXT_ALIAS: AtomicU64 = AtomicU64::new(1 << 62);
 
-/// Maps inode numbers to backing files. Except for the root and aliases, an inode has the number of its backing file.
+/// Maps inode numbers to backing files. An inode has the number of its backing file, except for the root and for aliases
+/// (further inodes for the same file).
 pub(super) struct Inodes(Mutex<HashMap<u64, Inode>>);
 
 struct Inode {
@@ -48,7 +49,7 @@ impl Inodes {
         Ok(self.path(parent)?.join(name))
     }
 
-    /// Adds a reference to the backing file at `path`, and returns its attributes. An alias is a new inode.
+    /// Adds a reference to the backing file at `path`, and returns its attributes. With `is_alias`, the file gets a new inode.
     pub(super) fn look_up(&self, path: &Path, is_alias: bool) -> io::Result<FileAttr> {
         let file = Arc::new(
             File::options()
@@ -92,7 +93,7 @@ impl Inodes {
             uid: metadata.uid(),
             gid: metadata.gid(),
             rdev: 0,
-            // Selects the file system's default.
+            // A block size of 0 selects the file system's default.
             blksize: 0,
             flags: 0,
         })

@@ -63,23 +63,23 @@ pub enum Treatment {
 pub enum RunEnvironment {
     /// A checkout with no server or cluster running.
     Here,
-    /// On a cluster with the ensemble `orders`.
+    /// A cluster with the ensemble `orders`.
     Cluster,
     /// A cluster with the ensemble `orders`, for blocks that are slow or change the ensemble.
     ClusterLong,
 }
 
 impl Block {
-    /// Where it stands, for a message.
+    /// Returns the block's location as `PAGE:LINE`, for error messages.
     pub fn at(&self) -> String {
         format!("{}:{}", self.page.display(), self.line)
     }
 }
 
-/// The blocks of all pages, by page and line.
+/// Returns the command blocks of the README and of all documentation pages, ordered by page and line.
 ///
 /// # Errors
-/// When a page cannot be read, or one has a block of which nothing says what is done with it.
+/// Fails if a page cannot be read, or a block lacks a valid `<!-- commands: .. -->` annotation.
 pub fn all() -> Result<Vec<Block>> {
     let mut pages = vec![PathBuf::from("README.md")];
     pages.extend(
@@ -96,7 +96,7 @@ pub fn all() -> Result<Vec<Block>> {
     Ok(blocks)
 }
 
-/// The blocks of one page.
+/// Parses the command blocks of one Markdown page.
 ///
 /// # Errors
 /// As [`all`].
@@ -116,13 +116,13 @@ pub fn of_page(page: &Path, text: &str) -> Result<Vec<Block>> {
     Ok(reader.blocks)
 }
 
-/// A page that is being read.
+/// The parser's state for one Markdown page.
 struct Reader<'a> {
     page: &'a Path,
     text: &'a str,
-    /// What its first line says of all blocks.
+    /// The `commands:` annotation at the top of the page, which is the default for all its blocks.
     whole_page: Option<String>,
-    /// What is said of the next block.
+    /// The `commands:` annotation for the next block.
     next: Option<String>,
     /// The block that is being read.
     open: Option<Block>,
@@ -152,7 +152,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// A block begins; it is kept when it is one of commands.
+    /// Handles the start of a fenced code block. Only `sh` blocks are collected.
     fn begin(&mut self, info: &str, start: usize) -> Result<()> {
         let line = self.text.get(..start).unwrap_or_default().lines().count() + 2;
         let at = format!("{}:{line}", self.page.display());
@@ -175,13 +175,13 @@ impl Reader<'_> {
     }
 }
 
-/// The words of a comment about commands.
+/// Returns the text of a `<!-- commands: TEXT -->` annotation; `None` for any other HTML.
 fn comment(html: &str) -> Option<String> {
     let words = html.trim().strip_prefix("<!-- commands: ")?;
     Some(words.strip_suffix("-->")?.trim().to_owned())
 }
 
-/// Whether a block is one of commands that are looked at here.
+/// Whether a fenced block with the info string `info` is an `sh` block. Fails for a shell language that would escape testing.
 fn is_commands(page: &Path, info: &str) -> Result<bool> {
     let language = info.split_whitespace().next().unwrap_or_default();
     if OTHER_SHELLS.contains(&language) {

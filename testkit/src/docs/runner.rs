@@ -33,10 +33,10 @@ pub struct BlockRunner {
 }
 
 impl BlockRunner {
-    /// A place with these programs by their names, before those that are on the PATH.
+    /// Creates the temporary directory, and puts each of `programs` at the front of the `PATH` under the given name.
     ///
     /// # Errors
-    /// When the directory cannot be filled.
+    /// Fails if the directory or its symlinks cannot be created.
     pub fn new(programs: &[(&str, &Path)]) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let bin = directory.path().join("bin");
@@ -62,16 +62,16 @@ impl BlockRunner {
         self.directory.path()
     }
 
-    /// Sets a variable for all blocks.
+    /// Sets an environment variable for all blocks.
     pub fn set(&mut self, name: &'static str, value: impl AsRef<OsStr>) {
         self.variables.push((name, value.as_ref().to_owned()));
     }
 
-    /// Runs a block to its end, or until it has printed what it is stopped for, with the words of a reader in place
-    /// of `placeholders`.
+    /// Runs a block until it exits or prints its `until` text. Each pair in `placeholders` is a word in the block and its
+    /// replacement.
     ///
     /// # Errors
-    /// When one of its commands fails, or it takes too long; the text has what it printed.
+    /// Fails if a command fails or the block times out. The error includes the block's output.
     pub fn run(&self, block: &Block, placeholders: &[(&str, &str)]) -> Result<()> {
         let Treatment::Run { place, until } = &block.treatment else {
             bail!("{} is not to be run", block.at());
@@ -128,13 +128,13 @@ struct ProcessGroup(Child);
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
-        // Mostly nothing is left of it, which is what an error says.
+        // Ignore the error: usually the whole process group has exited already.
         kill_process_group(Pid::from_child(&self.0), Signal::KILL).ok();
         self.0.wait().ok();
     }
 }
 
-/// The text with each placeholder that stands as a word replaced.
+/// Replaces each placeholder that occurs in `text` as a whole word.
 fn filled_in(text: &str, placeholders: &[(&str, &str)]) -> String {
     let in_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let mut filled = String::new();

@@ -22,10 +22,10 @@ const PACKAGES: [Package; 2] = [
     },
 ];
 
-/// Finds one of the two in the cache.
+/// Returns the path of `program`, which is `kubectl` or `helm`, in the cache.
 ///
 /// # Errors
-/// When it is not there.
+/// Fails if the program is not in the cache.
 pub fn locate(program: &str) -> Result<PathBuf> {
     let path = bin_directory()?.join(program);
     if path.is_file() {
@@ -35,19 +35,19 @@ pub fn locate(program: &str) -> Result<PathBuf> {
     }
 }
 
-/// Finds Helm, or brings it.
+/// Returns the path of Helm, after installing it if necessary.
 ///
 /// # Errors
-/// When it is not there and cannot be downloaded.
+/// Fails if Helm is missing and cannot be downloaded.
 pub fn helm(progress: &Progress) -> Result<PathBuf> {
     install(progress)?;
     locate("helm")
 }
 
-/// Downloads both, if one is missing.
+/// Installs kubectl and Helm into the cache, unless they are cached.
 ///
 /// # Errors
-/// When the download fails, or neither micromamba nor the program is on the `PATH`.
+/// Fails if the download fails, or neither micromamba nor the program is on the `PATH`.
 pub fn install(progress: &Progress) -> Result<()> {
     let _lock = cache::lock("clients")?;
     let bin = bin_directory()?;

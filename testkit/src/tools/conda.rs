@@ -54,37 +54,37 @@ pub const CRANE: Package = Package {
     spec: "crane=0.21.6",
 };
 
-/// Signs images and files.
+/// Cosign, which signs images and files.
 pub const COSIGN: Package = Package {
     program: "cosign",
     spec: "cosign=2.6.0",
 };
 
-/// Whether packages can be installed.
+/// Whether micromamba is available to install packages.
 pub fn is_available() -> bool {
     shell::find("micromamba").is_some()
 }
 
 impl Package {
-    /// Returns the program: the one in `PATH`, or one that micromamba installs into the cache.
+    /// Returns the program's path. Uses the `PATH` if possible, and otherwise installs the package into the cache.
     ///
     /// # Errors
-    /// When there is neither, or the installation fails.
+    /// Fails if neither the program nor micromamba is available, or the installation fails.
     pub fn program(self) -> Result<PathBuf> {
         shell::find(self.program).map_or_else(|| self.install(), Ok)
     }
 
-    /// The program of this exact version, if it is in the cache.
+    /// Returns the program's path, if the pinned version of the package is in the cache.
     pub(super) fn installed(self) -> Option<PathBuf> {
         let prefix = self.prefix().ok()?;
         let is_complete = prefix.join(COMPLETE).is_file();
         is_complete.then(|| prefix.join("bin").join(self.program))
     }
 
-    /// Returns the program of this exact version, and installs it into the cache first if needed.
+    /// Returns the program's path in the cache, after installing the pinned version of the package if necessary.
     ///
     /// # Errors
-    /// When the installation fails.
+    /// Fails if the installation fails.
     pub fn install(self) -> Result<PathBuf> {
         let _lock = cache::lock("conda")?;
         if let Some(program) = self.installed() {

@@ -61,10 +61,10 @@ pub struct UnpackedPrograms {
 }
 
 impl UnpackedPrograms {
-    /// Finds the unpacked programs.
+    /// Locates the programs that were unpacked into the cache.
     ///
     /// # Errors
-    /// When one of them is not there.
+    /// Fails if a program is missing.
     pub fn locate() -> Result<Self> {
         let root = root()?;
         let at = |path: &str| {
@@ -89,7 +89,7 @@ impl UnpackedPrograms {
     }
 }
 
-/// Returns the installed programs that are missing.
+/// Returns the required system programs that are not installed.
 pub fn missing() -> Vec<&'static str> {
     let programs = INSTALLED
         .iter()
@@ -101,10 +101,10 @@ pub fn missing() -> Vec<&'static str> {
         .collect()
 }
 
-/// Installs and unpacks what is missing.
+/// Installs the missing tool packages, and unpacks the missing daemon packages into the cache.
 ///
 /// # Errors
-/// When the machine has no apt, or apt fails.
+/// Fails if the machine has no apt, or apt fails.
 pub fn install(progress: &Progress) -> Result<()> {
     let unpacked = UnpackedPrograms::locate().is_ok();
     if missing().is_empty() && unpacked {
@@ -144,15 +144,15 @@ pub fn install(progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-/// Finds promtool, or unpacks it together with Prometheus.
+/// Returns the path of promtool, after unpacking the Prometheus package if necessary.
 ///
 /// # Errors
-/// When it is not there and the machine has no apt, or apt fails.
+/// Fails if promtool is missing and apt cannot download it.
 pub fn promtool(progress: &Progress) -> Result<PathBuf> {
     of_prometheus(progress, "promtool")
 }
 
-/// Finds Prometheus, or unpacks it.
+/// Returns the path of Prometheus, after unpacking its package if necessary.
 ///
 /// # Errors
 /// As [`promtool`].
@@ -172,7 +172,7 @@ fn of_prometheus(progress: &Progress, program: &str) -> Result<PathBuf> {
     if shell::find("apt-get").is_none() {
         bail!("no {program}; install the one that comes with Prometheus");
     }
-    // Downloading needs no root, and newer package lists are needed only when that fails.
+    // Try the download first, which needs no root. Update the package lists only if it fails.
     if unpack(progress, &[PROMETHEUS]).is_err() {
         let log = cache::directory()?.join("logs/apt.log");
         let mut update = Command::new("apt-get");

@@ -14,10 +14,10 @@ use crate::shell;
 
 const BUILD_LIMIT: Duration = Duration::from_secs(300);
 
-/// Compiles a program from these files and their contents, unless the cache has it.
+/// Compiles a Go program from `sources`, which are pairs of file name and content. Reuses a cached build.
 ///
 /// # Errors
-/// When there is no compiler, or it fails.
+/// Fails if the Go compiler is missing or fails.
 pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Result<PathBuf> {
     let mut digest = Sha256::new();
     for (file, content) in sources {
@@ -57,7 +57,7 @@ pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Resul
 /// Returns the Go compiler on the `PATH`.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if Go is not installed.
 pub fn locate() -> Result<PathBuf> {
     shell::find("go").context("no go on the PATH; run the tests with ./run, which installs it")
 }

@@ -19,22 +19,22 @@ pub struct Kerberos {
 }
 
 impl Kerberos {
-    /// Finds them, or brings them.
+    /// Locates the MIT Kerberos programs, after unpacking their packages into the cache if necessary.
     ///
     /// # Errors
-    /// When they are not there and apt does not bring them.
+    /// Fails if the programs are missing and apt cannot download them.
     pub fn bring() -> Result<Self> {
         let root = PackageRoot::bring("kerberos", &PACKAGES, &PROGRAMS)?;
         Ok(Self { root })
     }
 
-    /// A command of one of the programs, such as `sbin/krb5kdc`.
+    /// Returns a command that runs a Kerberos program, such as `sbin/krb5kdc`.
     #[must_use]
     pub fn command(&self, program: &str) -> Command {
         self.root.command(program)
     }
 
-    /// A line of `[dbmodules]` that says where the databases' modules are, where they are somewhere else.
+    /// Returns the `db_module_dir` line for the KDC's `[dbmodules]` section; empty if Kerberos is installed system-wide.
     #[must_use]
     pub fn modules(&self) -> String {
         let libraries = self.root.libraries();

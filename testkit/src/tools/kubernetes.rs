@@ -46,10 +46,10 @@ const RELEASES: [Release; 2] = [
 ];
 
 impl Release {
-    /// The one that `QUORATE_KUBERNETES` names, or the usual one.
+    /// Returns the Kubernetes version that `QUORATE_KUBERNETES` selects, or else the default.
     ///
     /// # Errors
-    /// When there is none of that name.
+    /// Fails if the variable names an unsupported version.
     pub fn chosen() -> Result<Self> {
         match env::var(CHOICE) {
             Ok(name) if !name.is_empty() => Self::named(&name),
@@ -72,10 +72,11 @@ impl Release {
         })
     }
 
-    /// Checks that a cluster that runs has this version; `running` is the name of its version.
+    /// Checks that the running cluster has this Kubernetes version. `running` is the cluster's version, or `None` for the
+    /// default.
     ///
     /// # Errors
-    /// When it has another one.
+    /// Fails if the versions differ.
     pub fn check_runs(self, running: Option<&str>) -> Result<()> {
         let running = running.unwrap_or(USUAL.name);
         if running == self.name {
@@ -96,13 +97,13 @@ const COREDNS: Package = Package {
 
 const PAUSE_SOURCE: &str = include_str!("pause.c");
 
-/// The installed programs.
+/// Paths of the installed Kubernetes components, the DNS server and the pause image.
 #[derive(Debug, Clone)]
 pub struct Programs {
     components: PathBuf,
-    /// The name server.
+    /// Path of the DNS server.
     pub coredns: PathBuf,
-    /// The archive of the pod sandbox's image.
+    /// Path of the pause image's archive.
     pub pause: PathBuf,
 }
 
@@ -115,7 +116,7 @@ impl Programs {
     /// Finds the installed programs.
     ///
     /// # Errors
-    /// When one is not installed yet.
+    /// Fails if a program is not installed yet.
     pub fn locate() -> Result<Self> {
         let kubelet = locate(Release::chosen()?.package())?;
         let pause = pause_archive()?;
@@ -136,7 +137,7 @@ fn locate(package: Package) -> Result<PathBuf> {
 /// Installs the programs that are missing, and builds the pause image.
 ///
 /// # Errors
-/// When micromamba or the C compiler is missing or fails.
+/// Fails if micromamba or the C compiler is missing or fails.
 pub fn install(progress: &Progress) -> Result<()> {
     for package in [COREDNS, Release::chosen()?.package()] {
         if package.installed().is_none() {

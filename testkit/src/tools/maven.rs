@@ -7,10 +7,10 @@ use anyhow::{Context, Result};
 
 use crate::shell;
 
-/// Puts what the project file `pom` names, and what that needs to run, into `directory`.
+/// Copies the runtime dependencies of the Maven project `pom`, including transitive ones, into `directory`.
 ///
 /// # Errors
-/// When there is no Maven, or it fails.
+/// Fails if Maven is missing or fails.
 pub fn copy_dependencies(pom: &Path, directory: &Path) -> Result<()> {
     shell::run(
         Command::new("mvn")

@@ -21,11 +21,11 @@ pub struct PackageRoot {
 }
 
 impl PackageRoot {
-    /// Uses `programs`, such as `sbin/krb5kdc`, where they are installed, or unpacks `packages` into the directory
-    /// `name` of the cache.
+    /// Uses the system's installation if it has all `programs`, such as `sbin/krb5kdc`. Otherwise unpacks `packages` into the
+    /// cache directory `name`.
     ///
     /// # Errors
-    /// When they are not there and apt does not bring them.
+    /// Fails if the programs are missing and apt cannot download the packages.
     pub fn bring(name: &str, packages: &[&str], programs: &[&str]) -> Result<Self> {
         let usr = Path::new("/usr");
         if programs.iter().all(|program| usr.join(program).is_file()) {
@@ -42,7 +42,7 @@ impl PackageRoot {
         Ok(Self { root: Some(root) })
     }
 
-    /// A command of one of the programs.
+    /// Returns a command that runs `program`, with the unpacked libraries on its search path.
     #[must_use]
     pub fn command(&self, program: &str) -> Command {
         let Some(root) = &self.root else {
@@ -81,7 +81,7 @@ fn unpack(packages: &[&str], root: &Path) -> Result<()> {
         "--download-only",
         "-o",
         &archives,
-        // Tests download at the same time, each into its own directory, and install nothing.
+        // Skip apt's lock: parallel tests each download into their own directory, and install nothing.
         "-o",
         "Debug::NoLocking=true",
         "install",
