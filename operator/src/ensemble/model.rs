@@ -11,6 +11,9 @@
 //! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `conditions`, `journal`.
 //! - Control over a reconcile in progress: `tap`, `mutants`.
 //!
+//! `Cluster` and `Zab` hold the state. Most other files add one component's behavior to them as an `impl` block, together
+//! with the types that only this component needs.
+//!
 //! Left out: watches, the resources of nodes, DNS, the CRD's validation rules, TLS handshakes and damaged disks.
 
 pub(super) mod admission;
@@ -57,7 +60,8 @@ pub(super) const NAMESPACE: &str = "default";
 pub(super) const NAME: &str = "demo";
 
 thread_local! {
-    /// The age, in seconds, of the world that this thread used last. The operator's clock is a plain function.
+    /// The virtual time, in seconds, of the simulated world that this thread used last. It is thread-local because the
+    /// operator's clock is a plain function.
     static AGE_S: Cell<i64> = const { Cell::new(0) };
 }
 
@@ -77,7 +81,7 @@ struct State {
     age_s: i64,
 }
 
-/// A shared handle to a world, and to one of its clusters in particular.
+/// A shared handle to the simulated world. It also selects one site's cluster.
 #[derive(Clone)]
 pub(crate) struct World {
     state: Arc<Mutex<State>>,
@@ -138,13 +142,13 @@ impl World {
         ZabGuard(self.state())
     }
 
-    /// Gives `action` the cluster and the servers together.
+    /// Calls `action` with mutable access to both the Kubernetes cluster and the simulated servers.
     pub(crate) fn with<T>(&self, action: impl FnOnce(&mut Cluster, &mut Zab) -> T) -> T {
         let state = &mut *self.state();
         action(&mut state.clusters[self.site], &mut state.zab)
     }
 
-    /// Advances the clock. Nothing acts.
+    /// Advances the virtual clock without running any controller, kubelet or server.
     pub(crate) fn wait(&self, seconds: i64) {
         let mut state = self.state();
         state.age_s += seconds;
@@ -158,7 +162,7 @@ impl World {
         for cluster in &mut *clusters {
             cluster.tick(zab, 100);
         }
-        // The second step lets every server follow a leader that the first one has elected.
+        // Step twice: the first step elects a leader, and the second lets every server follow it.
         zab.step(100);
         zab.step(100);
         zab.keep_writing();

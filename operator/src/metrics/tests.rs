@@ -8,7 +8,7 @@ use crate::ensemble::status::{compose, compose_blocked, with_decisions};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{ensemble, healthy, now, seconds_ago, valid, valid_with_observers};
 
-/// The lines about ensembles that are scraped, without those of the buckets.
+/// Returns the `zke_*` lines of a scrape, without histogram buckets.
 fn scraped(metrics: &Metrics) -> Vec<String> {
     let text = metrics.text().unwrap();
     let lines = text.lines().filter(|line| line.starts_with("zke_"));
@@ -16,7 +16,7 @@ fn scraped(metrics: &Metrics) -> Vec<String> {
     lines.map(str::to_owned).collect()
 }
 
-/// Shows what follows from what was found, and returns the object with that status.
+/// Plans for `observed`, updates the metrics from the resulting status, and returns the object with that status and the plan.
 fn shown(
     metrics: &Metrics,
     mut object: ZkEnsemble,
@@ -90,7 +90,7 @@ fn operation_is_exported_while_in_progress_and_its_duration_when_it_ends() {
     let lines = scraped(&metrics);
     assert!(lines.iter().any(|l| l == goes), "{lines:#?}");
     assert!(lines.iter().any(|l| l == waits), "{lines:#?}");
-    // Another operator may end it: when it began is in the status.
+    // A new operator process reports the operation's full duration, because the start time is in the status.
     let next = Metrics::new().unwrap();
     let rests = healthy(&three, 2);
     shown(&next, object, (&three, &rests), now());

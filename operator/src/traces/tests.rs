@@ -13,7 +13,7 @@ use tower::{BoxError, service_fn};
 use super::*;
 use crate::members::{HttpMembers, Members as _};
 
-/// An API server that has one pod, and fails for any other.
+/// Returns a client for a mock API server that has one pod, and fails requests for any other pod.
 fn client() -> Client {
     let server = service_fn(|request: Request<Body>| async move {
         let mut response = Response::new(Body::from(
@@ -33,14 +33,14 @@ async fn reported(fails: bool) -> Vec<Span> {
     let collector = Collector::new(at, None).unwrap();
     let traces = ReconcileTraces::start(Some(&collector), "operator-0", Handle::current()).unwrap();
     let client = client();
-    // Outside of reconciles, nothing is reported.
+    // API calls outside a reconcile are not traced.
     assert!(traces.client(&client).is_none());
     let members = TracedMembers::new(HttpMembers, traces.clone());
     let reconcile = async {
         let client = traces.client(&client).unwrap();
         let pods: Api<Pod> = Api::default_namespaced(client);
         let pod = pods.get(if fails { "gone" } else { "here" }).await;
-        // Nobody listens there.
+        // No server listens at this address, so the call fails.
         let silent: IpAddr = "127.0.0.255".parse().unwrap();
         assert!(members.fetch_status(silent).await.is_err());
         pod.map(drop)

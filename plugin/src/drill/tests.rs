@@ -1,4 +1,4 @@
-//! Tests the pod of a drill, and its removal with a mock of the API server.
+//! Tests the pod that a backup restore drill runs, and its cleanup, against a mock API server.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -135,7 +135,8 @@ fn backup_restore_drill_pod_gets_the_backup_credentials_but_no_data_volume() {
     assert!(!spec.to_string().contains("/data") && !spec.to_string().contains("node-1"));
 }
 
-/// Runs a pod with this status, whose log cannot be read unless `has_log`. Checks that it is deleted, and returns the error.
+/// Runs a drill whose pod has `status`, checks that the pod is deleted, and returns the error. The pod's log is readable only
+/// if `has_log`.
 async fn error_of(status: Value, has_log: bool, stop: impl Future<Output = ()>) -> String {
     let is_deleted = Arc::new(AtomicBool::new(false));
     let deleted = is_deleted.clone();

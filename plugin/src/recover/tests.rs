@@ -27,7 +27,7 @@ fn arguments(abandon: &[&str]) -> Recover {
     }
 }
 
-/// Returns the request and the preview, or the refusal.
+/// Prepares a recovery, and returns its request and preview text, or the reason why it is refused.
 fn prepared(
     made: &EnsembleFixture,
     survey: Option<&Survey>,
@@ -48,7 +48,7 @@ fn prepared(
         .map_err(|failure| failure.to_string())
 }
 
-/// Returns a survey in which server 17, which has no vote, has more than the site's own servers.
+/// Returns a survey in which the non-voting server 17 of another site has a newer history than this site's servers.
 fn newer_standby(serving: bool) -> Survey {
     let report = Report {
         serving,
@@ -75,7 +75,7 @@ fn check_contains(text: &str, parts: &[&str]) {
     }
 }
 
-/// The first has lost its volume, the others have data, the last of them more than it has applied.
+/// Returns three voters without a leader. Server 1 has lost its volume, and server 3 has logged more than it has applied.
 fn lost() -> EnsembleFixture {
     healthy()
         .looking(&[1, 2, 3])

@@ -1,4 +1,4 @@
-//! Runs the full tier in a Git repository whose `run` script only records its job.
+//! Tests the runner of the full test tier, in a Git repository whose `run` script only records the job that it is given.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -18,7 +18,7 @@ const TWO: [Stage; 2] = [
     },
 ];
 
-/// A job fails while the file `fail-JOB` exists beside the checkout. It moves the file `edit-JOB` into the checkout.
+/// A fake `run` script. A job fails while the file `fail-JOB` exists beside the checkout, and moves a file `edit-JOB` into it.
 const RUN: &str = r#"#!/bin/sh
 cd "$(dirname "$0")/.."
 echo "$1" >>ran

@@ -18,7 +18,7 @@ fn script(name: &str) -> PathBuf {
     root().join("xtask/tests/docker").join(name)
 }
 
-/// Writes the images of `./run images`, with the binaries of the tests.
+/// Writes the image archives that `./run images` would build, but with the test build's binaries.
 fn write_images(apt_sources: &Path, directory: &Path) -> Result<()> {
     let built = |name| {
         std::env::var_os(name)

@@ -12,7 +12,7 @@ fn book_builds_with_all_pages_and_no_broken_links() {
     assert!(out.path().join("index.html").is_file());
 }
 
-/// Builds a book of two pages, of which the first is in the table of contents.
+/// Builds a book of two pages. `first` is the text of the first page, and `contents` is the table of contents.
 fn small(first: &str, contents: &str) -> anyhow::Result<book::BookStats> {
     let (source, out) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let write = |name: &str, text: &str| fs::write(source.path().join(name), text);
@@ -58,7 +58,7 @@ fn broken_page_anchor_or_image_link_fails_the_build() {
     }
 }
 
-/// What is not in the book and links to it.
+/// Covers the Markdown files in the repository root, which are outside the book but link into it.
 #[test]
 fn top_level_markdown_files_have_no_broken_links() {
     assert!(links::check(&root(), "./*.md").unwrap() > 10);

@@ -22,7 +22,7 @@ fn commands() -> anyhow::Result<CommandChecker> {
     CommandChecker::new(programs)
 }
 
-/// The programs of others may stand in blocks that are run, and nowhere else.
+/// A block that is only parsed may use only this repository's programs, because other commands cannot be validated.
 #[test]
 fn every_documented_command_exists_and_parses() {
     let (commands, mut wrong) = (commands().unwrap(), Vec::new());
@@ -90,7 +90,7 @@ fn documented_local_commands_run_successfully() {
     }
 }
 
-/// A block that fails, or does not print what it is stopped for, is an error.
+/// A block fails if a command fails, or if the block never prints its `until` text.
 #[test]
 fn block_runner_fails_on_a_failing_command_or_missing_expected_output() {
     let place = BlockRunner::new(&[]).unwrap();

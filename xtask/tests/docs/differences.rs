@@ -27,7 +27,7 @@ struct Row {
     tests: Vec<String>,
 }
 
-/// The rows of the tables on a page, without their heads.
+/// Returns the rows of all Markdown tables on a page, without the header rows.
 fn rows(page: &str) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     let mut is_row = false;
@@ -57,7 +57,7 @@ fn rows(page: &str) -> Vec<Row> {
     rows
 }
 
-/// Whether a source in Rust has a test of this name, one that is run.
+/// Whether the Rust `source` has a test function `name` that is not ignored.
 fn has_test(source: &str, name: &str) -> bool {
     let (mut is_test, mut is_ignored) = (false, false);
     for line in source.lines().map(str::trim_start) {
@@ -74,7 +74,7 @@ fn has_test(source: &str, name: &str) -> bool {
     false
 }
 
-/// Whether a page shows what this command prints.
+/// Whether a `console` block on the page runs `command`.
 fn shows(page: &str, command: &str) -> bool {
     let mut is_run = false;
     for line in page.lines() {
@@ -87,7 +87,7 @@ fn shows(page: &str, command: &str) -> bool {
     false
 }
 
-/// Finds a test by its name.
+/// Checks that the test cited as `FILE::NAME` exists.
 fn find(test: &str) -> Result<()> {
     let (file, name) = test.split_once("::").context("write FILE::NAME")?;
     if file == KNOWN_BUGS {
@@ -116,7 +116,7 @@ fn find(test: &str) -> Result<()> {
     Ok(())
 }
 
-/// What is wrong with the rows of a page.
+/// Returns an error message for each table row that cites no test, and for each cited test that does not exist.
 fn wrong(page: &str) -> Vec<String> {
     let mut wrong = Vec::new();
     for Row { what, tests, .. } in rows(page) {
@@ -172,7 +172,7 @@ fn reference_to_a_nonexistent_test_is_reported() {
             format!("{HERE}::each_difference_has_its"),
             "no test of this name",
         ),
-        // A function, and no test.
+        // A function that is not a test does not count.
         (format!("{HERE}::has_test"), "no test of this name"),
         (format!("{KNOWN_BUGS}::skip"), "no test of this name"),
         (format!("{KNOWN_BUGS}::Bugs"), "no test of this name"),

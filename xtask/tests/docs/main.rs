@@ -10,7 +10,7 @@ mod terms;
 
 use std::path::PathBuf;
 
-/// A binary that the recipe has built.
+/// Returns the path of a binary that `./run docs` has built, from the environment variable `variable`.
 fn built(variable: &str) -> PathBuf {
     let path = std::env::var_os(variable).map(PathBuf::from);
     path.unwrap_or_else(|| panic!("{variable} is not set; use ./run docs"))

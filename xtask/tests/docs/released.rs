@@ -13,7 +13,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).expect(path)
 }
 
-/// The schema of a field such as `spec.listeners.name`.
+/// Returns the CRD schema of the field at a dotted `path`, such as `spec.listeners.name`.
 fn field<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.').try_fold(schema, |schema, name| {
         let object = schema.get("items").unwrap_or(schema);
@@ -64,7 +64,7 @@ fn released_crd_fields_and_chart_values_still_exist() {
     }
 }
 
-/// A test of the server compares the page of keys with the code.
+/// Checking the documentation is enough for config keys, because a server test compares that page with the code.
 #[test]
 fn released_config_keys_and_operator_metrics_are_still_documented() {
     let configuration = read("docs/reference/configuration.md");
@@ -77,7 +77,7 @@ fn released_config_keys_and_operator_metrics_are_still_documented() {
     ] {
         for name in read(&format!("e2e/released/{list}.txt")).lines() {
             let (name, page) = match name {
-                // The server's tests check that the old name still works.
+                // This key was renamed. The server's tests check that the old name still works.
                 "quorate.handOver" => ("quorate.leadershipTransfer", page),
                 // The release listed this key as effective, but never used it.
                 "ssl.handshakeDetectionTimeoutMillis" => (name, configuration.as_str()),
@@ -91,7 +91,7 @@ fn released_config_keys_and_operator_metrics_are_still_documented() {
     }
 }
 
-/// The link check of the book covers the targets.
+/// Released error messages name pages that have since moved. The book's link check verifies that the new pages exist.
 #[test]
 fn pages_that_released_messages_name_link_to_their_successors() {
     for (page, target) in [

@@ -8,7 +8,7 @@ const PAGE: &str = "# Work\n\n## Terms\n\n\
                     | bootstrap | `vouch` |\n\n\
                     ## More\n\n| a | `steered` |\n|---|---|\n| b | `follow` |\n";
 
-/// The lines with findings, as they are reported.
+/// Formats each finding of the terminology check as its report line.
 fn reported(findings: &[terms::Finding]) -> Vec<String> {
     findings.iter().map(ToString::to_string).collect()
 }

@@ -127,7 +127,7 @@ fn published_release_verifies_and_installs_without_a_source_checkout() -> Result
     )?;
     user.run(bash("zookeeperd.sh").arg(format!("downloads/quorate_{VERSION}_amd64.deb")))?;
 
-    // The harness's binary starts the cluster, because it is also the cluster's volume provisioner.
+    // Start the cluster with the e2e binary, because the cluster runs a copy of its starter as the volume provisioner.
     let layout = Layout::new("release")?;
     let mut harness =
         Command::new(Path::new(env!("CARGO_BIN_EXE_xtask")).with_file_name("quorate-e2e"));

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// The crates of a registry whose source files a binary names, where its panics are.
+/// Returns the registry crates whose source paths appear in `binary`, as the locations of panics do.
 fn in_binary(binary: &[u8]) -> BTreeSet<String> {
     let text = String::from_utf8_lossy(binary);
     let paths = text.split("/registry/src/").skip(1);
@@ -14,7 +14,7 @@ fn in_binary(binary: &[u8]) -> BTreeSet<String> {
     names.map(str::to_owned).collect()
 }
 
-/// `images` has the unpacked images, and `downloads` the plugin.
+/// Checks each binary against its SBOM. `images` contains the unpacked images, and `downloads` the plugin and the SBOMs.
 pub(crate) fn bills_name_the_crates_of_the_binaries(images: &Path, downloads: &Path) {
     for (path, binary) in [
         (images.join("quorate"), "quorate"),

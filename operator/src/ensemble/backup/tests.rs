@@ -3,7 +3,7 @@
 use super::*;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_backup};
 
-/// What is said after this change.
+/// Returns the status, reason and message of `BackupHealthy` after `change` has modified a healthy backup pod.
 fn said(change: impl FnOnce(&mut BackupPod)) -> (ConditionStatus, &'static str, String) {
     let ensemble = valid_with_backup();
     let mut observed = healthy(&ensemble, 1);
@@ -16,7 +16,7 @@ fn said(change: impl FnOnce(&mut BackupPod)) -> (ConditionStatus, &'static str, 
     )
 }
 
-/// The same where the agent says something else.
+/// Returns the status, reason and message of `BackupHealthy` after `change` has modified the backup agent's report.
 fn reported(change: impl FnOnce(&mut BackupPage)) -> (ConditionStatus, &'static str, String) {
     said(|backup| change(backup.report.as_mut().unwrap()))
 }
@@ -158,7 +158,7 @@ fn backup_status_updates_are_throttled_except_on_a_new_failure() {
     assert_eq!(next.archived_until, Some(Time(seconds_ago(400))));
     let fails = record(Some(&next), 390, Some("denied, request 4F1 of host a9=="));
     assert_eq!(fails.archived_until, Some(Time(seconds_ago(390))));
-    // Each try has another number.
+    // An error that differs only in its request id does not change the status.
     let still = record(Some(&fails), 390, Some("denied, request 77A of host b3=="));
     assert_eq!(still, fails);
     let mut silent = healthy(&ensemble, 1);

@@ -12,7 +12,7 @@ use crate::ensemble::observe::zones_of;
 use crate::fixtures::{healthy, valid, valid_with_observers, valid_with_tls};
 use crate::members::ConfigVersion;
 
-/// Value at a JSON pointer.
+/// Returns the value at a JSON pointer in the serialized `object`; null if it is absent.
 #[track_caller]
 fn at(object: &impl serde::Serialize, pointer: &str) -> Value {
     json!(object)
@@ -21,7 +21,7 @@ fn at(object: &impl serde::Serialize, pointer: &str) -> Value {
         .unwrap_or(Value::Null)
 }
 
-/// All objects of an ensemble with that many voters, at its beginning.
+/// Builds all Kubernetes objects of a new ensemble with `replicas` voters.
 fn built(replicas: i32) -> DesiredObjects {
     build_of(&valid(replicas))
 }
@@ -114,7 +114,7 @@ fn membership_and_replica_changes_leave_the_pod_template_unchanged() {
         .initial_membership()
         .with_voters([1, 2, 3, 4].into());
     let before = build_of(&ensemble);
-    // A StatefulSet that is there keeps the claims that it was made with.
+    // An existing StatefulSet keeps its original claim templates, which are immutable.
     let claims = ClaimSettings {
         size: Quantity("512Mi".to_owned()),
         log_size: None,
@@ -299,7 +299,7 @@ fn each_observer_zone_gets_its_own_stateful_set_service_and_server_ids() {
     );
     let budget = built.observer_budget.unwrap();
     assert_eq!(at(&budget, "/spec/maxUnavailable"), json!("25%"));
-    // Clients of the voters' Service are not sent to other zones' observers.
+    // The main client Service selects only voters, so that its clients never reach an observer in another zone.
     assert_eq!(
         at(&built.client, "/spec/selector"),
         json!({"quorate.dev/ensemble": "demo", "quorate.dev/role": "voter"})
@@ -344,7 +344,7 @@ fn template_fingerprint_changes_for_restart_settings_but_not_reloadable_ones() {
     );
     let expected = fingerprint(&with("snapCount"), &wanted);
     assert_eq!(noted[TEMPLATE_ANNOTATION], json!(expected));
-    // The others are in the file, and the template has what it had.
+    // Settings that servers reload at runtime change only `zoo.cfg`, and leave the pod template as it is.
     let config_hash = wanted.for_group(&ensemble, ServerGroup::Voters);
     let kept = ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
     for key in ["maxClientCnxns", "zookeeper.maxCnxns"] {
@@ -377,7 +377,7 @@ fn longest_name_fits_into_dns_labels() {
     }
 }
 
-/// Whoever creates an ensemble chooses the image: what comes into its pods is what they can read.
+/// The creator of an ensemble chooses its image, and so can read everything that is mounted into its pods.
 #[test]
 fn default_pods_have_no_extra_volume_types_env_containers_or_host_access() {
     let mut ensemble = valid_with_observers(3);
@@ -425,7 +425,7 @@ fn default_pods_have_no_extra_volume_types_env_containers_or_host_access() {
     }
 }
 
-/// Config hashes and fingerprints that earlier operators gave: an upgrade restarts nobody.
+/// Pins the config hashes and template fingerprints of earlier operators, so that an operator upgrade restarts no server.
 #[test]
 fn template_fingerprints_of_earlier_releases_are_unchanged() {
     let mut with_settings = valid_with_tls(Some("from-elsewhere"));
@@ -469,7 +469,7 @@ fn required_topology_spread_honors_node_taints_except_in_pod_templates_of_older_
     assert_eq!(policies(&ensemble), [Value::Null, Value::Null]);
     ensemble.spread = quorate_crd::Spread::Required;
     assert_eq!(policies(&ensemble), ["Honor", "Honor"]);
-    // The operator before had no such thing in its templates: they stay until something else changes them.
+    // Templates from earlier operators lack the taint policy. They keep their fingerprint until another change replaces them.
     ensemble.operator_digest = "operator:made-up=".to_owned();
     let config_hash = settings_revision(&ensemble);
     let config_hashes =

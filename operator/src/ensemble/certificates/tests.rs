@@ -23,7 +23,7 @@ fn in_days(days: i64) -> Timestamp {
     seconds_ago(-days * DAY_S)
 }
 
-/// The Secrets after the operator had all the time that it wanted, beginning with these.
+/// Applies the operator's certificate actions to `secrets` until none is due. Returns the final Secrets and the actions.
 fn settled(
     of: &ValidatedEnsemble,
     mut secrets: Secrets,
@@ -65,7 +65,7 @@ fn condition_of(of: &ValidatedEnsemble, seen: &Certificates, at: Timestamp) -> C
     condition(of, Some(seen), at).unwrap()
 }
 
-/// The Secret of the servers as somebody else would keep it.
+/// Reads `leaf` as a server certificate Secret that the user manages, not the operator.
 fn given(leaf: Option<&Secret>) -> Certificates {
     Certificates::from_external(leaf)
 }
@@ -90,7 +90,7 @@ fn first_issuance_creates_a_valid_ca_and_leaf_and_needs_no_further_action() {
         panic!("no authority");
     };
     assert_eq!(authority.certificate.not_after, in_days(3650));
-    // The servers never see the key of the authority.
+    // The CA's private key must not be in the Secret that the servers mount.
     let key = bytes(secrets.authority.as_ref(), KEY);
     for (name, value) in secrets.leaf.as_ref().unwrap().data.as_ref().unwrap() {
         assert_ne!(value.0, key, "{name}");
@@ -156,8 +156,8 @@ fn damaged_secret_or_missing_dns_name_reissues_the_leaf() {
     assert_eq!(decide::next_action(&seen, &fewer, now()), None);
 }
 
-/// Strimzi 1372, 3913: an authority was replaced, and who had heard of it and who had not no longer
-/// trusted each other.
+/// During a CA rotation, servers with the new CA and servers with the old CA must keep trusting each other (see Strimzi 1372
+/// and 3913).
 #[test]
 fn new_ca_is_added_to_the_trust_bundle_before_it_signs_the_leaf() {
     let ensemble = valid_with_tls(None);
@@ -186,7 +186,7 @@ fn new_ca_is_added_to_the_trust_bundle_before_it_signs_the_leaf() {
     assert_eq!(steps, [CertificateAction::IssueLeaf(IssueCause::CaChanged)]);
     let bundle = bytes(secrets.leaf.as_ref(), CA_BUNDLE);
     assert!(bundle.ends_with(&old), "servers may still show the old one");
-    // With the next renewal nobody needs the old one any more.
+    // The next renewal of the leaf certificate drops the old CA from the trust bundle.
     let (secrets, _) = settled(&ensemble, secrets, in_days(61));
     assert_eq!(leaf_of(&secrets).ca_count, 1);
 }
@@ -486,7 +486,7 @@ fn ca_secret_copied_to_another_namespace_is_replaced_and_kept_in_the_original_on
     assert!(leaf.signed_by_current_ca && leaf.ca_count == 1);
 }
 
-/// A site in another namespace whose `site.caSecretName` holds the data of `ca`, and its Secrets.
+/// Returns a site in another namespace, and its Secrets. The Secret that its `site.caSecretName` names has the data of `ca`.
 fn sharing(ca: Option<&Secret>) -> (ValidatedEnsemble, Secrets) {
     let tls = json!({"peer": {"mode": "Require"}});
     let mut site = valid_new_site(json!({"site": {"caSecretName": "sites-ca"}, "tls": tls}));

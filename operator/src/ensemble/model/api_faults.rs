@@ -24,7 +24,7 @@ pub(crate) struct ApiFaults {
     dice: SeededRng,
     /// Percentage of requests that fail.
     percent: u64,
-    /// Number of requests that will still fail in the current outage.
+    /// Number of further requests that fail before the current outage ends.
     away: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The backup agent, the writes that its backup really has, and the check of `BackupHealthy` against them.
+//! Simulates the backup agent, tracks which writes the backup really contains, and checks `BackupHealthy` against that.
 //!
 //! The agent uploads whenever its server follows a leader and the store works. A server that returns gets the missed
 //! writes from the leader's log. If that log was purged meanwhile, or the server has a new volume, they are lost.
@@ -10,7 +10,7 @@ use super::clock;
 use super::cluster::Cluster;
 use super::zab::Zab;
 
-/// The age in seconds of the oldest write that a healthy backup may lack, as the manual promises.
+/// The maximum age, in seconds, of a write that a healthy backup may still lack. The manual promises this bound.
 const LATE_S: i64 = 300;
 
 /// The contents of an ensemble's backup.
@@ -19,16 +19,17 @@ pub(crate) struct Backup {
     pub(crate) is_store_down: bool,
     /// Injects a bug: the agent reports no gaps.
     pub(crate) hides_gaps: bool,
-    /// Whether the server can catch up only by a snapshot.
+    /// Whether the backup pod's server has missed purged transactions, and can catch up only by a snapshot.
     needs_snapshot: bool,
-    /// The length of `Zab::acknowledged` at the last step.
+    /// The number of acknowledged writes at the last simulation step.
     acknowledged: usize,
     /// The times of the writes that are not uploaded yet, oldest first.
     pending: Vec<Timestamp>,
-    /// For each gap, the time of its first write, and the agent's description.
+    /// For each gap in the backup, the time of the first lost write, and the gap as the agent reports it.
     gaps: Vec<(Timestamp, BackupGap)>,
     recovery_point: Option<Timestamp>,
-    /// The time and the number of gaps at the start of the last reconcile. Its observation is not older.
+    /// The time and the number of backup gaps when the last reconcile began. That reconcile must have seen at least this
+    /// state.
     reconcile_start: Option<(Timestamp, usize)>,
 }
 
@@ -50,7 +51,8 @@ impl Backup {
         self.recovery_point = Some(now);
     }
 
-    /// Returns what `BackupHealthy=True` with `message` conceals, of the facts that held throughout the last reconcile.
+    /// Returns a late or lost write that `BackupHealthy=True` with `message` fails to report. Considers only problems that
+    /// existed throughout the last reconcile.
     fn concealed(&self, message: &str) -> Option<String> {
         let (began, known_gaps) = self.reconcile_start?;
         let is_late = |write: &&Timestamp| began.as_second() - write.as_second() > LATE_S;
@@ -68,14 +70,14 @@ impl Backup {
 }
 
 impl Cluster {
-    /// Returns the name of the backup pod, and its server if the pod exists.
+    /// Returns the name of the backup pod, and its server id if the pod exists.
     pub(crate) fn backup_pod(&self) -> (String, Option<u8>) {
         let name = format!("{}-backup-0", self.name);
         let id = self.pods.get(&name).map(|pod| pod.server_id);
         (name, id)
     }
 
-    /// Returns the server of the backup pod, if it follows a leader.
+    /// Returns the id of the backup pod's server, if that server follows a leader.
     fn backup_server(&self, zab: &Zab) -> Option<u8> {
         let (_, id) = self.backup_pod();
         id.filter(|id| zab.leader_of(*id).is_some())
@@ -87,7 +89,7 @@ impl Cluster {
         self.backup.needs_snapshot |= self.backup_server(zab).is_none();
     }
 
-    /// Notes the new writes, and lets the agent upload if it can.
+    /// Queues the newly acknowledged writes for the backup, and uploads them if the agent can.
     pub(super) fn run_backup(&mut self, zab: &mut Zab) {
         let count = zab.acknowledged.len();
         let before = std::mem::replace(&mut self.backup.acknowledged, count);
@@ -105,7 +107,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the status of the agent beside the server `id`; `None` if it does not run.
+    /// Returns the status report of the backup agent in the pod of server `id`; `None` if the server is not running.
     pub(super) fn backup_report(&mut self, zab: &mut Zab, id: u8) -> Option<BackupPage> {
         self.run_backup(zab);
         let backup = &self.backup;
@@ -123,7 +125,7 @@ impl Cluster {
         })
     }
 
-    /// Checks, after a reconcile, that `BackupHealthy=True` claims nothing that the backup lacks.
+    /// Checks, after a reconcile, that `BackupHealthy=True` does not hide a late or lost write.
     pub(crate) fn check_backup(&self, zab: &mut Zab) {
         let condition = self.condition("BackupHealthy");
         let message = condition["message"].as_str().unwrap_or_default();

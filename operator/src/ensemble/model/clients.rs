@@ -1,4 +1,4 @@
-//! The client connections of the servers. A closed connection goes to a random server, or back to the same one.
+//! Simulates client connections. A client whose connection is closed reconnects to a random server, unless it is pinned.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use super::zab::Zab;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients {
-    /// The number of connections of each server behind the Service. All can move.
+    /// The number of client connections of each server, by server id. A server may close any of them for rebalancing.
     pub(crate) connections: BTreeMap<u8, u64>,
-    /// Whether each client has the address of one server only.
+    /// Whether each client knows only one server's address, and so always reconnects to the same server.
     pub(crate) are_pinned: bool,
     pub(crate) closed: u64,
 }

@@ -20,7 +20,7 @@ use crate::ensemble::validate::issuing::IssuingRules;
 /// Name of a Secret with users and their passwords.
 pub(crate) const USERS_SECRET: &str = "users-quorate-files";
 
-/// The Secrets that the user provides for the specs of the tests.
+/// The names of the user-provided Secrets that the tests' specs refer to.
 const SECRETS: [&str; 4] = [
     USERS_SECRET,
     "sites-quorate-files",
@@ -33,7 +33,7 @@ pub(crate) type SpecEdit = fn(&mut Value);
 
 #[derive(Clone, Default)]
 pub(crate) struct Cluster {
-    /// The index of the cluster in its world.
+    /// The index of this cluster among the sites of the simulated world.
     pub(super) site: usize,
     pub(crate) namespace: String,
     /// Name of the `ZkEnsemble`.
@@ -45,13 +45,13 @@ pub(crate) struct Cluster {
     pub(crate) nodes_down: BTreeSet<u8>,
     /// The ids of the voters whose volumes are local to a node that is gone.
     pub(crate) lost_volumes: BTreeSet<u8>,
-    /// Whether a claim that names no StorageClass gets none.
+    /// Whether the cluster has no default StorageClass.
     pub(crate) lacks_default_class: bool,
     /// The images whose servers exit at once.
     pub(crate) broken_images: BTreeSet<String>,
     /// The images whose servers take part in the quorum, but never answer the operator or become ready.
     pub(crate) mute_images: BTreeSet<String>,
-    /// The images of releases whose servers neither report `clientPort` nor accept a complete list of members.
+    /// The images of earlier releases, whose servers neither report `clientPort` nor accept a complete list of members.
     pub(crate) earlier_images: BTreeSet<String>,
     /// The probability that a running server does not answer a status request.
     pub(crate) silent_percent: u64,
@@ -59,7 +59,7 @@ pub(crate) struct Cluster {
     pub(crate) answers: Option<ApiFaults>,
     /// Whether the servers apply changed settings without a restart.
     pub(crate) take_settings: bool,
-    /// The leader changes that every server reports.
+    /// The history of leader changes that every server includes in its status report.
     pub(crate) leader_changes: Vec<quorate_admin::status::LeaderChangePage>,
     /// The administrator's restrictions on certificate issuance.
     pub(crate) rules: IssuingRules,
@@ -69,7 +69,7 @@ pub(crate) struct Cluster {
     pub(crate) wishes: VecDeque<SpecEdit>,
     pub(crate) checks: Checks,
     pub(crate) backup: super::backup::Backup,
-    /// The value of `Store::changes` at which the controllers had nothing to do.
+    /// The value of `Store::changes` when the controllers last had nothing to do. They are skipped until it changes.
     idle_at: u64,
 }
 
@@ -100,7 +100,7 @@ impl Cluster {
         }
     }
 
-    /// Lets the controllers and the kubelets handle each object with the probability `percent`.
+    /// Runs each controller and kubelet once. Each object is processed with a probability of `percent` percent.
     pub(crate) fn tick(&mut self, zab: &mut Zab, percent: u64) {
         let changes = self.store.changes;
         if changes != self.idle_at {
@@ -118,7 +118,7 @@ impl Cluster {
         self.run_backup(zab);
     }
 
-    /// Deletes an object as a user does. Returns false if it does not exist or admission refuses.
+    /// Deletes an object on behalf of the user. Returns false if it does not exist or admission control rejects the deletion.
     pub(crate) fn delete_as_user(&mut self, resource: &str, name: &str, policy: &str) -> bool {
         let is_admitted = self
             .admit(&target("delete", resource, name), &Value::Null)
@@ -141,7 +141,7 @@ impl Cluster {
         assert!(self.create_admitted("zkensembles", &name, object));
     }
 
-    /// Removes all pods and objects at once. The disks stay.
+    /// Removes all pods and API objects at once. The servers' disks keep their data.
     pub(crate) fn clear(&mut self, zab: &mut Zab) {
         for pod in self.store.list("pods") {
             self.lose_pod(zab, pod.name());
@@ -157,7 +157,7 @@ impl Cluster {
         text(lease, "/spec/holderIdentity").to_owned()
     }
 
-    /// Frees the operators' Lease.
+    /// Clears the holder of the operators' leader election Lease.
     pub(crate) fn expire_lease(&mut self) {
         if let Some(lease) = self.store.list("leases").first() {
             self.store.change("leases", lease.name(), |lease| {
@@ -187,7 +187,7 @@ impl Cluster {
             .unwrap_or(&Value::Null)
     }
 
-    /// Whether the status describes the current spec, and says `Ready`.
+    /// Whether the `ZkEnsemble` has `Ready=True` for its current generation.
     pub(crate) fn is_ready(&self) -> bool {
         let ensemble = self.ensemble();
         self.condition("Ready")["status"] == "True"
@@ -213,8 +213,8 @@ impl Cluster {
         usize::try_from(replicas.unwrap_or(0)).unwrap()
     }
 
-    /// Whether a plain ensemble has converged: its members, pods, volumes and objects match the spec, and its status
-    /// is current and `Ready`.
+    /// Whether a single-site ensemble has converged: its members, pods, volumes and objects match the spec, and its status is
+    /// current and `Ready`.
     pub(crate) fn rests(&self, zab: &Zab) -> bool {
         let (spec, status) = (&self.ensemble()["spec"], &self.ensemble()["status"]);
         let (voters, backups) = (
@@ -246,7 +246,7 @@ impl Cluster {
             && self.has_nothing_to_prune(voters, backups)
     }
 
-    /// Whether each voter has a volume of the desired size, and a new voter would get one.
+    /// Whether each voter's volume and the StatefulSet's claim template have at least the desired size.
     fn has_room(&self, zab: &Zab) -> bool {
         let wanted = gib(text(self.ensemble(), "/spec/voters/storage/size"));
         let set = self.store.get("statefulsets", &self.voter_set());

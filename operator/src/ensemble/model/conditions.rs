@@ -10,15 +10,15 @@ use super::sets::ordinals;
 use super::store::{items, text};
 use super::zab::Zab;
 
-/// The lag, in seconds, that `Ready` must not hide.
+/// The replication lag, in seconds, from which a lagging voter rules out `Ready=True`.
 const READY_LAG_S: i64 = 11;
 
-/// The lag, in seconds, that `Degraded` must not hide.
+/// The replication lag, in seconds, from which a lagging voter rules out `Degraded=False`.
 const DEGRADED_LAG_S: i64 = 121;
 
 impl Cluster {
-    /// Checks the status of a reconcile that has observed the current state. A forced recovery can leave two leaders, for
-    /// which there is no single truth.
+    /// Checks the conditions of an up-to-date status against the true state of the servers. Skipped after a forced recovery,
+    /// which can leave two leaders.
     pub(crate) fn check_conditions(&self, zab: &Zab) -> Result<(), String> {
         let says = |kind, status: &str| self.condition(kind)["status"] == status;
         if zab.is_forced || self.condition("Ready")["reason"] == "Stopped" {
@@ -74,7 +74,7 @@ impl Cluster {
         }
     }
 
-    /// Whether Kubernetes would evict the pod `name` of the voters' StatefulSet, if that pod is ready.
+    /// Whether the disruption budget would allow the eviction of the voter pod `name`, assuming that the pod is ready.
     fn admits_eviction(&self, name: &str) -> bool {
         let set = self.voter_set();
         let budget = self.store.get("poddisruptionbudgets", &set);

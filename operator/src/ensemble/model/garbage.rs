@@ -18,7 +18,8 @@ fn awaits(object: &Object, finalizer: &str) -> bool {
 }
 
 impl Cluster {
-    /// Handles each object with the probability `percent`. A deletion cascades by one level per call.
+    /// Runs the garbage collector on each object with a probability of `percent` percent. A deletion cascades one level per
+    /// call.
     pub(crate) fn collect_garbage(&mut self, zab: &mut Zab, percent: u64) {
         let all = self.store.everything();
         let by_uid: BTreeMap<&str, &Object> = all

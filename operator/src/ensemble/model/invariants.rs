@@ -18,18 +18,18 @@ use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::members::ConfigVersion;
 
-/// The history that the checks need.
+/// The past events that the invariant checks need to remember.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checks {
     /// The uids of the claims that the user has deleted, and of the `ZkEnsemble`s deleted together with their volumes.
     given_up: BTreeSet<String>,
     /// The uids of the claims whose deletion has been checked.
     checked: BTreeSet<String>,
-    /// The uids of the pods that were created while no `ZkEnsemble` had a recorded state.
+    /// The uids of the pods that were created before the operator had written a status, on which the admission policy depends.
     pub(super) unguarded_pods: BTreeSet<String>,
     /// The ready observers that the operator has restarted, by pod name, with the pod's uid and the desired count.
     observers_away: BTreeMap<String, (String, usize)>,
-    /// The instance ids that bootstrap requests have named.
+    /// The instance ids of the server processes that have received a bootstrap request.
     bootstrapped: BTreeSet<String>,
     /// The number of changes that operators have made to anything but the status and their Lease.
     pub(crate) changes_by_operators: u64,
@@ -70,7 +70,8 @@ impl Cluster {
         }
     }
 
-    /// Checks that a server is bootstrapped once, before the first election. A stale view excuses a late request.
+    /// Checks that a server is bootstrapped only once, and before the first election. A reconcile that the test has paused is
+    /// exempt, because it acts on a stale observation.
     pub(super) fn check_bootstrap(
         &mut self,
         zab: &mut Zab,
@@ -109,7 +110,7 @@ impl Cluster {
         }
     }
 
-    /// Checks an operator's successful write or deletion.
+    /// Checks the invariants after an operator's successful write or deletion of an API object.
     pub(super) fn check_write(
         &mut self,
         zab: &mut Zab,
@@ -120,7 +121,7 @@ impl Cluster {
         if resource == "leases" || before.is_some_and(|before| std::ptr::eq(before, after)) {
             return;
         }
-        // A nudge only makes a controller or a kubelet retry.
+        // These two annotations only make a controller or a kubelet retry, so setting them does not count as a change.
         let differs = |key: &str| {
             before.is_some_and(|before| {
                 before["metadata"]["annotations"][key] != after["metadata"]["annotations"][key]
@@ -175,7 +176,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that a StatefulSet keeps its claim templates, which are immutable, and the pods of the voters.
+    /// Checks that an update of a StatefulSet neither changes its immutable claim templates nor scales away a voter's pod.
     fn check_set(&self, zab: &mut Zab, before: Option<&Object>, after: &Object) {
         let (name, kept) = (after.name(), ordinals(after));
         if before.is_some_and(|before| {
@@ -205,12 +206,12 @@ impl Cluster {
         }
     }
 
-    /// Whether an operator has accepted the `ZkEnsemble` and recorded its state.
+    /// Whether an operator has accepted the `ZkEnsemble` and written `status.formation`.
     pub(crate) fn is_recorded(&self) -> bool {
         !self.ensemble()["status"]["formation"].is_null()
     }
 
-    /// Checks that restarts take away at most one voter, and one in four observers.
+    /// Checks that the operator's restarts take down at most one voter at a time, and at most a quarter of the observers.
     fn check_restart(&mut self, zab: &mut Zab, object: &Object) {
         let (Some(pod), planned) = (self.pods.get(object.name()), tap::planned()) else {
             return;
@@ -218,7 +219,7 @@ impl Cluster {
         let step = planned
             .as_ref()
             .and_then(|planned| planned.plan.step.as_ref());
-        // A forced promotion takes the site's servers out of the old ensemble, even if they have rejoined it.
+        // After a forced promotion, recovery restarts are exempt: they take the site's servers out of the old ensemble.
         if !(zab.is_forced
             && matches!(
                 step,
@@ -234,7 +235,7 @@ impl Cluster {
         {
             return;
         }
-        // The backup's observer has no clients.
+        // The observer in the backup pod serves no clients, so its restart does not count.
         if object.name() == self.backup_pod().0 {
             return;
         }
@@ -257,7 +258,7 @@ impl Cluster {
         }
     }
 
-    /// Stops counting an observer as away once it is ready again or no longer wanted.
+    /// Removes the observers that are ready again, or were scaled away, from the set of observers that are restarting.
     pub(super) fn note_observers_back(&mut self, zab: &Zab) {
         self.checks.observers_away.retain(|name, (uid, _)| {
             let (set, ordinal) = split_ordinal(name);
@@ -273,7 +274,7 @@ impl Cluster {
         });
     }
 
-    /// Checks that a voter's claim is deleted only by the user, or for the event that a retention policy names.
+    /// Checks that a voter's claim is deleted only by the user, or as a retention policy in `spec.volumes` allows.
     pub(super) fn check_claim_deletion(&mut self, zab: &mut Zab, claim: &Object) {
         let id =
             voter_of(claim.name()).filter(|_| self.checks.checked.insert(claim.uid().to_owned()));
@@ -293,7 +294,7 @@ impl Cluster {
         let is_misplaced = class.is_some_and(|class| claim["spec"]["storageClassName"] != class)
             && (claim["status"].is_null()
                 || (spec["volumes"]["whenClassChanged"] == "Delete" && zab.may_lose(id)));
-        // A paused reconcile acts on an earlier spec.
+        // A reconcile that the test has paused acts on an earlier spec, so also accept a deletion that this spec allowed.
         let was_misplaced = tap::was_paused()
             && tap::planned().is_some_and(|planned| {
                 let class = claim["spec"]["storageClassName"]
@@ -315,7 +316,7 @@ impl Cluster {
         }
     }
 
-    /// Checks, after the operator has deleted a claim, that some voter has one that is not being deleted.
+    /// Checks, after the operator has deleted a claim, that at least one voter still has a claim that is not being deleted.
     fn check_copy_remains(&self, zab: &mut Zab) {
         let is_sound = |id: &u8| {
             self.store
@@ -330,7 +331,7 @@ impl Cluster {
         }
     }
 
-    /// Gives up the guarantees for writes if the user's deletions destroy more volumes than the ensemble can spare.
+    /// Suspends the durability checks if the loss of the volume of server `id` is more than the ensemble can tolerate.
     pub(super) fn note_volume_loss(&self, zab: &mut Zab, id: u8) {
         if (zab.config().voters.contains(&id) || zab.is_reconfiguring()) && !zab.may_lose(id) {
             zab.journal
@@ -359,7 +360,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that a server dials no pod of an ensemble with another namespace or name.
+    /// Checks that a server's config names no pod of another ensemble, as the config on a copied volume could.
     pub(super) fn check_peers(&self, zab: &mut Zab, id: u8) {
         let domain = |service: &str| format!(".{service}.{}.svc.cluster.local", self.namespace);
         let own = [
@@ -380,7 +381,7 @@ impl Cluster {
     }
 }
 
-/// Describes a status for the journal.
+/// Summarizes a `ZkEnsemble` status in one line, for the simulation's event log.
 fn summary(status: &Value) -> String {
     let conditions = items(&status["conditions"]).iter();
     let shown = conditions.filter(|c| c["type"] == "Ready" || c["type"] == "Degraded");

@@ -1,4 +1,4 @@
-//! The event log of a simulation, and its first violation of an invariant.
+//! The event log of a simulation, and the first invariant violation that it has found.
 
 use super::AGE_S;
 

@@ -34,21 +34,21 @@ pub(crate) enum Container {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pod {
     pub(crate) uid: String,
-    /// The key of the pod's server in `Zab`.
+    /// The key of the pod's server in `Zab::servers`.
     pub(crate) server_id: u8,
     pub(crate) image: String,
     is_observer: bool,
     pub(crate) container: Container,
     pub(crate) is_ready: bool,
-    /// The time at which a terminating pod disappears.
+    /// The virtual time, in seconds, at which a terminating pod disappears.
     ends_at: Option<i64>,
-    /// The settings in effect; `None` until the server has started once.
+    /// The `zoo.cfg` settings that the server runs with; `None` until the server has started once.
     pub(crate) settings: Option<Arc<Settings>>,
     refusal: Option<RefusalPage>,
     mounts: Arc<Mounts>,
     /// The value of `Store::file_changes` at the last refresh of the mounts.
     mounted_at: u64,
-    /// The container state in the pod's status.
+    /// The container state that was last written to the pod's status.
     reported: Option<Container>,
 }
 
@@ -70,7 +70,7 @@ impl Pod {
         self.settings.as_ref()?.get(key)
     }
 
-    /// Whether the pod belongs to the StatefulSet that a migration replaces.
+    /// Whether the pod belongs to the Apache ZooKeeper StatefulSet that a migration replaces.
     pub(crate) fn is_old(&self) -> bool {
         (OLD_BASE..OLD_BASE + VOTER_ID_MAX).contains(&self.server_id)
     }
@@ -98,7 +98,7 @@ impl Pod {
 }
 
 impl Cluster {
-    /// Handles each pod with the probability `percent`.
+    /// Lets the kubelets process each pod with a probability of `percent` percent.
     pub(super) fn run_kubelets(&mut self, zab: &mut Zab, percent: u64) {
         let pods = self.store.list("pods").into_iter();
         for object in pods.filter(|pod| !pod["spec"]["nodeName"].is_null()) {
@@ -109,7 +109,7 @@ impl Cluster {
             if acts && object.is_terminating() {
                 let grace_s = i64::try_from(zab.dice.below(GRACE_S)).unwrap();
                 pod.ends_at.get_or_insert(now_s() + grace_s);
-                // The server may keep running until its pod disappears.
+                // The server of a terminating pod may keep running until the pod disappears.
                 if zab.dice.percent(50) {
                     zab.stop(id);
                 }
@@ -185,7 +185,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Delivers changed files to a running server, which applies or refuses them.
+    /// Updates a running pod's mounted files. Its server then applies or rejects the new settings.
     fn reload(&self, zab: &mut Zab, object: &Object, pod: &mut Pod) {
         pod.mounted_at = self.store.file_changes;
         if pod.is_old() {
@@ -210,7 +210,7 @@ impl Cluster {
         pod.refusal = applied.err().map(|error| RefusalPage { revision, error });
     }
 
-    /// Whether every running server has the current files.
+    /// Whether the mounts of every running server reflect the current ConfigMaps and Secrets.
     pub(crate) fn has_delivered_files(&self) -> bool {
         self.pods
             .values()
@@ -239,7 +239,7 @@ impl Cluster {
         self.note_observers_back(zab);
     }
 
-    /// Removes a pod without a grace period. An observer's data ends with its pod.
+    /// Removes a pod without a grace period. An observer has no persistent volume, so it loses its data.
     pub(crate) fn lose_pod(&mut self, zab: &mut Zab, name: &str) {
         self.store.remove("pods", name);
         match self.pods.remove(name) {
@@ -249,7 +249,7 @@ impl Cluster {
         }
     }
 
-    /// Ends a server's process. Its kubelet will start it again.
+    /// Kills a server's process. Its kubelet will restart it.
     pub(crate) fn crash(&mut self, zab: &mut Zab, id: u8) {
         zab.stop(id);
         self.report_pods(zab, 0);

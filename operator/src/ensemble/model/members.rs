@@ -17,7 +17,7 @@ use crate::members::{
     MembershipChange, OldReport, VoteRequest,
 };
 
-/// Journal entry for a server that rejects the operator's credential.
+/// The event log entry for a server that rejects the operator's credential.
 pub(crate) const NOT_AUTHORIZED: &str = "the operator is not authorized";
 
 /// One operator's client for the simulated servers.
@@ -26,7 +26,7 @@ pub(crate) struct FakeMembers {
     pub(crate) caller: String,
 }
 
-/// Returns the key of the server at a fake pod IP, which is the address's last octet.
+/// Returns the id of the simulated server at a fake pod IP. The id is the address's last octet.
 fn id_of(ip: IpAddr) -> u8 {
     match ip {
         IpAddr::V4(ip) => ip.octets()[3],
@@ -51,7 +51,8 @@ impl Cluster {
     }
 }
 
-/// Returns the server whose vote a site's plan moves. Dropping an absent voter does not count: it waits for no other.
+/// Returns the server that gains or loses its vote in a site's plan. Removing an absent voter does not count, because that
+/// step need not wait for other voters.
 fn moved_vote(plan: &Plan) -> Option<u8> {
     let (joining, leaving) = plan.step.as_ref()?.moved_votes();
     let mut servers = plan
@@ -187,7 +188,8 @@ impl Members for FakeMembers {
             .ok_or_else(|| down().into())
     }
 
-    /// The server reads the registry first, and the other servers may change before it asks them.
+    /// Simulates a survey in two calls, because the state can change between reading the registry and asking the other
+    /// servers.
     async fn survey(
         &self,
         ip: IpAddr,

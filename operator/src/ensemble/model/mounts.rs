@@ -13,7 +13,7 @@ use super::store::{Store, items, text};
 pub(super) struct Mounts(BTreeMap<String, BTreeMap<String, String>>);
 
 impl Mounts {
-    /// Updates the volumes of `pod`. One whose source is missing keeps its files, and makes the result false.
+    /// Refreshes the mounted files of `pod`. Returns false if a volume's source is missing; that volume keeps its old files.
     pub(super) fn refresh(&mut self, store: &Store, pod: &Value) -> bool {
         let mut is_complete = true;
         for volume in items(&pod["spec"]["volumes"]) {
@@ -58,7 +58,7 @@ impl Mounts {
     }
 }
 
-/// Returns the files of a volume; `None` if the object or a key is missing and not optional.
+/// Returns the files of a ConfigMap or Secret volume; `None` if a required object or key is missing.
 fn project(
     object: Option<&Value>,
     source: &Value,

@@ -21,7 +21,7 @@ pub(crate) enum Mutant {
     ShrinksFirst,
     /// Bootstraps any server that has an empty disk, which gives it a vote.
     BootstrapsAnyEmptyServer,
-    /// Gives the member list in `zoo.cfg` no version, so that the list on a volume always wins.
+    /// Omits the version of the member list in `zoo.cfg`, so that a stale list on a server's volume always takes precedence.
     ForgetsMembers,
     /// Restarts outdated pods regardless of the health of the other voters.
     RestartsAtOnce,
@@ -29,37 +29,37 @@ pub(crate) enum Mutant {
     IgnoresLag,
     /// Forces a recovery although the other voters are only unreachable and may still have their data.
     RecoversWhileUnreachable,
-    /// Sends a tenant's request with the registry's latest version, however old its desired state is.
+    /// Sends a tenant's request with the latest registry version, which defeats the compare-and-set against stale requests.
     IgnoresRegistryVersion,
-    /// Takes an existing znode as a tenant's root without the owner's consent.
+    /// Adopts an existing znode as a tenant's root although the ensemble's spec does not allow it.
     AdoptsAnyRoot,
-    /// Deletes the data of every deleted tenant.
+    /// Deletes the data of every deleted tenant, even if its spec says to retain the data.
     DeletesRetainedRoot,
 
-    /// Takes a site's steps without the compare-and-set.
+    /// Executes a site's steps without acquiring the lease that the sites share.
     NoLease,
-    /// Makes the compare-and-set, but treats every lease of another site as complete.
+    /// Acquires the lease that the sites share even while another site holds it.
     LeaseFreedEarly,
-    /// Bootstraps a site without the annotation.
+    /// Bootstraps a new ensemble in a site that lacks the annotation that permits this.
     FoundsUnasked,
-    /// Does not check the server's process between the compare-and-set and the deletion.
+    /// Deletes a pod without checking that its server is still the process that was observed before the lease was acquired.
     TrustsObservedProcess,
 
-    /// Takes the volumes from another namespace or name for its own.
+    /// Adopts volumes that were copied from an ensemble with another namespace or name.
     AdoptsCopies,
-    /// Takes its restored or orphaned objects for someone else's.
+    /// Treats the ensemble's own restored or orphaned objects as foreign, and refuses to adopt them.
     RefusesOrphans,
-    /// Hands this retention policy to the StatefulSet.
+    /// Leaves this retention policy (`whenDeleted` or `whenScaled`) to the StatefulSet controller.
     DelegatesRetention(&'static str),
-    /// Gives all pods the newest settings, unchecked.
+    /// Writes the newest settings into the config file of every pod, without trying them on one pod first.
     SharesOneConfigFile,
-    /// Leaves a template on the StatefulSet although no voter runs with it.
+    /// Leaves a new pod template on the StatefulSet although no voter has run successfully with it.
     SkipsTrial,
-    /// Neither reads the user's Secrets nor heeds the servers' refusals of them.
+    /// Neither validates the user's Secrets nor notices that servers reject them.
     IgnoresSecrets,
-    /// Overlooks that the claims of running voters are being deleted.
+    /// Ignores that the claims of running voters are being deleted.
     IgnoresDeletedClaims,
-    /// Keeps the state of a migration only in the status.
+    /// Ignores the migration state that is recorded on the claims, so that losing the status loses that state.
     ForgetsMigration,
 }
 
@@ -186,7 +186,7 @@ impl Mutant {
     }
 }
 
-/// Changes the state that the claims seem to record.
+/// Applies `edit` to the ensemble state that is recorded in the annotation of each observed claim.
 fn edit_records(observed: &mut Observed, edit: impl Fn(&mut Record)) {
     for volume in observed.volumes.values_mut() {
         if let Some(mut record) = volume.origin.record() {
@@ -227,7 +227,7 @@ fn restart_outdated(observed: &Observed) -> Option<Step> {
     })
 }
 
-/// Plans as if the user's new request for a recovery abandoned every voter that does not answer.
+/// Plans as if the user's recovery request had abandoned every voter that does not answer.
 fn abandon_silent(ensemble: &ValidatedEnsemble, observed: &Observed, plan: &Plan) -> Option<Plan> {
     let asked = ensemble
         .recovery_request

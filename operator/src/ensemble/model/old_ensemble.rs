@@ -17,7 +17,7 @@ pub(crate) const OLD: &str = "zookeeper";
 pub(crate) const OLD_CLIENTS: &str = "clients";
 
 impl Cluster {
-    /// Installs the old ensemble, and lets the `ZkEnsemble` migrate from it.
+    /// Installs an Apache ZooKeeper ensemble, and configures the `ZkEnsemble` to migrate from it.
     pub(crate) fn with_old_ensemble(mut self) -> Self {
         self.apply_old_chart();
         self.authorize_migration();
@@ -32,7 +32,7 @@ impl Cluster {
         });
     }
 
-    /// Creates the objects of three old servers or resets their fields, as `helm upgrade --install` does.
+    /// Creates or resets the objects of a three-server Apache ensemble, as `helm upgrade --install` does.
     pub(crate) fn apply_old_chart(&mut self) {
         let service = |address| json!({"clusterIP": address, "selector": {"app": OLD}, "ports": [{"port": 2181}]});
         let template = json!({"metadata": {"labels": {"app": OLD}}});
@@ -49,12 +49,12 @@ impl Cluster {
         }
     }
 
-    /// Returns the ids whose votes the status assigns to the new servers.
+    /// Returns `status.migration.moved`: the server ids whose votes have moved from the old servers to the new ones.
     pub(crate) fn moved_votes(&self) -> &[Value] {
         items(&self.ensemble()["status"]["migration"]["moved"])
     }
 
-    /// The policy that refuses the pods of old servers whose votes have moved.
+    /// Simulates the admission policy that rejects the pod of an old server whose vote has moved to a new server.
     pub(crate) fn check_admission_policy(&self, pod: &str) -> Result<(), Value> {
         let (ensemble, moved) = (self.ensemble(), self.moved_votes());
         let prefix = format!(
@@ -75,14 +75,14 @@ impl Cluster {
         }
     }
 
-    /// The policy that refuses to delete a `ZkEnsemble` between the switch and the finish.
+    /// Simulates the admission policy that forbids deleting a `ZkEnsemble` whose migration has switched but not finished.
     pub(super) fn forbids_deletion(&self) -> bool {
         !self.moved_votes().is_empty()
             && self.ensemble()["status"]["migration"]["state"] != "Finished"
     }
 
-    /// Starts an old server, unless it was created while no `ZkEnsemble` had a status that could have denied it. No
-    /// operator can prevent the harm that such a server does, so the model only requires that its pod is removed.
+    /// Starts an Apache server, unless its pod was admitted while no `ZkEnsemble` status existed for the admission policy to
+    /// read. No operator can prevent the harm that such a server does, so the model only requires that its pod is removed.
     pub(super) fn start_old_server(&self, zab: &mut Zab, pod: &Pod) -> Result<(), String> {
         let (id, namespace) = (pod.server_id - OLD_BASE, &self.namespace);
         let is_finished = zab.config().version.0 > 0;

@@ -24,7 +24,7 @@ impl Cluster {
         self.count_quota_usage();
     }
 
-    /// Runs the quota controller.
+    /// Updates the usage in the status of the `ResourceQuota`, as the quota controller does.
     pub(super) fn count_quota_usage(&mut self) {
         for quota in self.store.list("resourcequotas") {
             let [pods, storage_gib] = self.usage();

@@ -102,7 +102,7 @@ impl Cluster {
         result.map_or_else(|code| Reply::Status(failure(code)), Reply::Object)
     }
 
-    /// Applies the admission policies and quotas, which hold for every client.
+    /// Checks a request against the admission policies and quotas, which apply to operators, users and controllers alike.
     pub(super) fn admit(&self, target: &ApiCall, body: &Value) -> Result<(), Value> {
         match (target.verb, target.resource.as_str()) {
             ("create", "pods") => self.check_admission_policy(text(body, "/metadata/name"))?,

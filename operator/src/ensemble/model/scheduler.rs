@@ -8,7 +8,7 @@ use super::store::{CLAIMS, items, text};
 use super::volumes::{is_bindable, voter_of};
 
 impl Cluster {
-    /// Gives `pod` a node, or a condition that says why it has none.
+    /// Assigns `pod` to a node, or adds a condition that explains why it is unschedulable.
     pub(super) fn schedule(&self, name: &str, pod: &mut Value) {
         let volumes = items(&pod["spec"]["volumes"]).iter();
         let mut claims = volumes.filter_map(|v| v["persistentVolumeClaim"]["claimName"].as_str());
@@ -26,7 +26,7 @@ impl Cluster {
         }
     }
 
-    /// Retries the pods that have no node. Such a pod disappears as soon as it is deleted.
+    /// Retries scheduling the pods that have no node. Deleting such a pod removes it at once.
     pub(super) fn run_scheduler(&mut self) {
         for pod in self.store.list("pods") {
             if !text(&pod, "/spec/nodeName").is_empty() {

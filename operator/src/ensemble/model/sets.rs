@@ -33,7 +33,7 @@ fn claim_name(template: &Value, pod: &str) -> String {
 }
 
 impl Cluster {
-    /// Runs the controller, which handles each pod with the probability `percent`.
+    /// Runs the StatefulSet controller, which processes each pod with a probability of `percent` percent.
     pub(super) fn run_sets(&mut self, zab: &mut Zab, percent: u64) {
         for set in self.store.list("statefulsets") {
             if set.is_terminating() {
@@ -93,7 +93,7 @@ impl Cluster {
         }
     }
 
-    /// Makes the set or the surplus pod the owner of the pod's claims, if the garbage collector is to delete them.
+    /// Applies the claim retention policy: makes the StatefulSet, or a pod that is scaled away, the owner of the pod's claims.
     fn apply_retention(&mut self, set: &Object, pod: &Object, is_wanted: bool) {
         let deletes =
             |event: &str| set["spec"]["persistentVolumeClaimRetentionPolicy"][event] == "Delete";
@@ -119,7 +119,7 @@ impl Cluster {
         }
     }
 
-    /// Creates a pod with its claims, unless admission refuses one or a claim is about to disappear.
+    /// Creates a pod with its claims, unless admission control rejects an object or a claim is still being deleted.
     fn create_pod(&mut self, set: &Object, name: &str, revision: &str) {
         let mut pod = set["spec"]["template"].clone();
         let mut volumes = items(&pod["spec"]["volumes"]).to_vec();

@@ -1,4 +1,4 @@
-//! A server's reading of its `zoo.cfg`. It does not use the parser with which the operator validates settings.
+//! Simulates how a server reads its `zoo.cfg`. This is independent of the parser with which the operator validates settings.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use super::store::{items, text};
 use crate::ensemble::membership::{Membership, ServerLine};
 use crate::members::ConfigVersion;
 
-/// The numeric keys that tests set. Only the last one is reloaded at runtime.
+/// The numeric `zoo.cfg` keys that tests set. Only `maxClientCnxns` is reloaded at runtime.
 pub(crate) const NUMERIC_KEYS: [&str; 3] = ["tickTime", "maxSessionTimeout", "maxClientCnxns"];
 
-/// A valid setting with which servers do not start, as with a port that is in use. No validation can foresee that.
+/// A setting that passes validation but keeps simulated servers from starting, like a port that is in use.
 pub(crate) const FATAL_SETTING: (&str, &str) = ("snapCount", "1313");
 
 pub(super) const REVISION_KEY: &str = "quorate.settings.revision";
@@ -40,7 +40,7 @@ pub(super) fn argument(pod: &Value, flag: &str) -> Option<String> {
 }
 
 impl Settings {
-    /// Reads the file that the pod's command line names.
+    /// Reads the `zoo.cfg` that the pod's command line names from the pod's mounts.
     pub(super) fn read(pod: &Value, mounts: &Mounts) -> Result<Self, String> {
         let path = argument(pod, "serve").unwrap();
         let file = mounts.file(&path).ok_or(format!("{path} does not exist"))?;
@@ -56,7 +56,7 @@ impl Settings {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Checks the values, and that the pod mounts what they name.
+    /// Validates the settings' values, and checks that the pod mounts the files that they refer to.
     pub(super) fn check_values(&self, mounts: &Mounts) -> Result<(), String> {
         let is_wrong = |key: &&str| {
             self.get(key)
@@ -71,7 +71,7 @@ impl Settings {
         }
     }
 
-    /// Like `check_values`, with the faults that appear only at a start.
+    /// Like `check_values`, but also fails for the errors that appear only when a server starts.
     pub(super) fn check_start(&self, mounts: &Mounts) -> Result<(), String> {
         match self.get(FATAL_SETTING.0) == Some(FATAL_SETTING.1) {
             true => Err(format!("{} does not work here", FATAL_SETTING.0)),
@@ -93,7 +93,7 @@ impl Settings {
         }
     }
 
-    /// Returns the keys that consist of `prefix` and a server id as member lines, in the order of the ids.
+    /// Returns the settings whose keys are `prefix` plus a server id, formatted as member lines and ordered by id.
     pub(super) fn member_lines(&self, prefix: &str) -> Vec<String> {
         let members = self
             .0
@@ -106,7 +106,7 @@ impl Settings {
             .collect()
     }
 
-    /// Returns the member list; in a migration, that of the old servers.
+    /// Returns the member list in `zoo.cfg`. During a migration, this is the list of the old servers.
     pub(super) fn members(&self) -> Membership {
         let lines = ["server.", "quorate.migration.from."]
             .map(|prefix| self.member_lines(prefix))
@@ -121,7 +121,7 @@ impl Settings {
     }
 }
 
-/// Returns the initial config with the given member lines.
+/// Builds an initial membership from `server.N=..` lines.
 pub(crate) fn membership(lines: Vec<String>) -> Membership {
     let voters = lines.iter().filter(|line| !line.contains(":observer"));
     let voters = voters

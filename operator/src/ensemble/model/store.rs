@@ -22,7 +22,7 @@ pub(crate) const RECORDED: [&str; 5] = [
     "resourceVersion",
 ];
 
-/// One version of an API object. It is immutable, so copies of a world share it, and it is serialized once.
+/// One immutable version of an API object. Copies of the simulated world share it, and it is serialized only once.
 #[derive(Debug)]
 pub(crate) struct Object {
     value: Value,
@@ -78,7 +78,7 @@ pub(crate) type Written = Result<Arc<Object>, u16>;
 #[derive(Clone, Default)]
 pub(crate) struct Store {
     objects: BTreeMap<String, BTreeMap<String, Arc<Object>>>,
-    /// The keys of the annotations that merge patches have set. They belong to another field manager than applies.
+    /// The annotation keys that merge patches have set. Server-side apply keeps them, because another field manager owns them.
     patched_annotations: BTreeMap<String, Vec<String>>,
     version: u64,
     /// Counts the changes of objects that the controllers and kubelets act on.
@@ -163,7 +163,7 @@ impl Store {
             .collect()
     }
 
-    /// Returns the target of a write, after checking the `uid` and `resourceVersion` in `conditions`.
+    /// Returns the object that a write addresses, after checking the preconditions `uid` and `resourceVersion`.
     fn find(&self, target: &ApiCall, conditions: &Value) -> Written {
         let name = target.name.as_deref().unwrap_or_default();
         let stored = self.object(&target.resource, name).ok_or(404_u16)?;
@@ -241,14 +241,14 @@ impl Store {
         Ok(self.update(&target.resource, stored, object))
     }
 
-    /// Marks an object for deletion. It disappears once it has no finalizers; a pod, once its kubelet removes it.
+    /// Marks an object for deletion. It disappears once it has no finalizers. A pod stays until its kubelet removes it.
     pub(crate) fn delete(&mut self, target: &ApiCall, options: &Value) -> Written {
         let stored = self.find(target, &options["preconditions"])?;
         if stored.is_terminating() {
             return Ok(stored);
         }
         let mut object = stored.value.clone();
-        // For a pod, the timestamp is the end of its grace period.
+        // A pod's `deletionTimestamp` is the end of its grace period.
         let grace_s = stored["spec"]["terminationGracePeriodSeconds"]
             .as_u64()
             .unwrap_or(0);

@@ -21,11 +21,11 @@ tokio::task_local! {
 pub(crate) enum Pause {
     #[default]
     Never,
-    /// After this many further calls.
+    /// Pause after this many further calls to the API server or to a server.
     After(u64),
-    /// Before the next call with this failpoint name.
+    /// Pause before the next call with this failpoint name.
     Before(&'static str),
-    /// Before the first call that follows the plan.
+    /// Pause before the first call after the planner has run.
     Planned,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Planned {
 #[derive(Default)]
 struct TapState {
     pause: Pause,
-    /// The calls that wait for the test.
+    /// The wakers of the calls that are paused until the test resumes the reconcile.
     waiting: Vec<Waker>,
     was_paused: bool,
     mutant: Option<Mutant>,
@@ -65,7 +65,7 @@ impl Tap {
         self.state().planned.clone()
     }
 
-    /// Runs `reconcile` until it pauses, or else returns its result.
+    /// Polls `reconcile` until it reaches `pause` or completes. Returns its result, or `None` if it has paused.
     pub(crate) async fn run<F: Future + Unpin>(
         &self,
         reconcile: &mut F,
@@ -124,7 +124,7 @@ pub(super) async fn before_call(call: &str) {
     .await;
 }
 
-/// Whether the current reconcile may act on a stale view.
+/// Whether the test has paused the current reconcile, whose observation may therefore be stale.
 pub(super) fn was_paused() -> bool {
     with_state(|state| state.was_paused)
 }
@@ -138,7 +138,7 @@ pub(super) fn planned() -> Option<Arc<Planned>> {
     with_state(|state| state.planned.clone())
 }
 
-/// The hook after the observation.
+/// Called by the reconcile after it has observed the cluster. Lets an injected bug alter the planner's inputs.
 pub(crate) fn after_observation(
     mut ensemble: ValidatedEnsemble,
     observed: &mut Observed,
@@ -149,7 +149,7 @@ pub(crate) fn after_observation(
     ensemble
 }
 
-/// The hook after the planner.
+/// Called by the reconcile after planning. Lets an injected bug alter the plan, and records the plan for the test.
 pub(crate) fn after_plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

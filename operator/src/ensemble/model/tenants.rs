@@ -1,5 +1,6 @@
-//! The tree in which the real planner of tenants runs, the applications' data, and the invariants of both and of the
-//! tenants' conditions. The tree is not replicated: every serving server has its latest state.
+//! Simulates the znode tree for the real tenant provisioning code, and the data of the tenants' applications. Checks the
+//! invariants of that data, and the `ZkTenant` conditions. The tree is not replicated: every serving server has its latest
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,31 +23,32 @@ use crate::members::digest_identity;
 
 pub(crate) const TENANTS: &str = "zktenants";
 
-/// A tenant's `NAMESPACE/NAME` and root.
+/// A tenant's claim to a subtree: its `NAMESPACE/NAME` and its root path.
 type Claim = (String, String);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tenants {
     pub(crate) tree: MemoryTree,
-    /// The probability that a server loses its leader during the writes of a request.
+    /// The probability, in percent, that a server loses its leader midway through the writes of a tenant request.
     pub(crate) interrupted_percent: u64,
     /// The applications' znodes, each with the tenant that it belongs to, and whether it is ephemeral.
     data: BTreeMap<String, (String, bool)>,
-    /// The claims that were provisioned and are not released.
+    /// The tenants, with their roots, that were provisioned and have not been released.
     pub(crate) holders: BTreeSet<Claim>,
     /// The tenants that were released and have not been created again.
     pub(crate) released: BTreeSet<String>,
-    /// What people have ever allowed: namespaces, adoptions, and deletions of data.
+    /// The namespaces that the ensemble's spec has ever allowed. The next two fields do the same for adoptions and data
+    /// deletions.
     namespaces: BTreeSet<String>,
     adopted: BTreeSet<Claim>,
     doomed: BTreeSet<Claim>,
-    /// The state before each holder's application has deleted its root.
+    /// For each tenant whose application has deleted its root, the tree as it was before the deletion.
     backups: BTreeMap<Claim, MemoryTree>,
-    /// Number of requests whose reply ends a reconcile with a status.
+    /// Number of tenant requests that got a final reply, after which the reconcile writes a status.
     pub(crate) final_replies: u64,
 }
 
-/// The owner of the znodes that no tenant's application has written.
+/// The owner name for znodes that an application without a `ZkTenant` has written.
 pub(crate) const STRANGER: &str = "another application";
 
 fn is_open(acl: &[Acl], wanted: i32) -> bool {
@@ -58,17 +60,17 @@ fn is_within(path: &str, root: &str) -> bool {
     format!("{path}/").starts_with(&format!("{root}/"))
 }
 
-/// The truth about a tenant's passwords.
+/// The actual state of a tenant's passwords, against which its conditions are checked.
 struct LoginState {
-    /// The password in the Secret is the current one of a site.
+    /// Whether the password in the tenant's Secret is registered as some site's current password.
     is_published_valid: bool,
-    /// The spec refuses previous passwords, and that site has one.
+    /// Whether `acceptPreviousPasswords` is false, but the site that published the Secret still has a previous password.
     refuses_own_previous: bool,
-    /// The spec refuses previous passwords, and some site has one.
+    /// Whether `acceptPreviousPasswords` is false, but some site still has a previous password.
     refuses_any_previous: bool,
 }
 
-/// Returns the write with which a restore from `backup` gives `root` back to its tenant, if it needs one.
+/// Returns the write that renews a tenant's ownership record for `root` after a restore from `backup`, if one is needed.
 fn record_renewal(tree: &MemoryTree, backup: &MemoryTree, root: &str) -> Option<Request> {
     let path = root_record_path(root);
     let (now, then) = (tree.znode(&path)?, backup.znode(&path)?);
@@ -115,7 +117,7 @@ impl Tenants {
             .unwrap();
     }
 
-    /// Whether the tenant holds its root uncontested, and no other application has created that znode.
+    /// Whether the tenant holds its root, no other tenant may adopt it, and no other application has created that znode.
     fn owns(&self, claim: &Claim) -> bool {
         let (tenant, root) = claim;
         self.holders.contains(claim)
@@ -137,7 +139,7 @@ impl Tenants {
         self.data.retain(|path, _| !is_within(path, root));
     }
 
-    /// Deletes a tenant's subtree as its application would by mistake, after a backup.
+    /// Takes a backup, and then deletes a tenant's subtree as its application might by mistake.
     pub(crate) fn delete_root(&mut self, claim: &Claim) {
         if self.owns(claim) && self.tree.znode(&claim.1).is_some() {
             self.backups.insert(claim.clone(), self.tree.clone());
@@ -169,7 +171,7 @@ impl Tenants {
         }
     }
 
-    /// Compares the conditions of `tenant` with the truth. Call it right after a reconcile has written them.
+    /// Checks the conditions of the tenant `name` against the actual tree. Call it right after a reconcile has written them.
     pub(crate) fn check_conditions(&self, cluster: &Cluster, name: &str) -> Result<(), String> {
         let Some(tenant) = cluster.store.get(TENANTS, name) else {
             return Ok(());
@@ -246,7 +248,8 @@ impl Tenants {
         }
     }
 
-    /// Records what the objects in `cluster` allow now. A delayed request may rely on it later.
+    /// Records the namespaces, adoptions and data deletions that the specs allow now. A delayed request may rely on them
+    /// later.
     pub(crate) fn note_consent(&mut self, cluster: &Cluster) {
         let rules = &cluster.ensemble()["spec"]["tenants"];
         let namespaces = items(&rules["namespaces"])
@@ -268,7 +271,7 @@ impl Tenants {
         }
     }
 
-    /// Checks the effect of a request that has changed the tree.
+    /// Checks that a tenant request has deleted or provisioned only what the specs have allowed.
     fn check_change(&mut self, request: &TenantRequest, claim: &Claim) -> Result<(), String> {
         let (tenant, root) = claim;
         for (path, (owner, is_ephemeral)) in self

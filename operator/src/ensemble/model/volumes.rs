@@ -11,7 +11,7 @@ use super::zab::Zab;
 
 pub(super) const PROTECTION: &str = "kubernetes.io/pvc-protection";
 
-/// The one StorageClass that does not exist.
+/// The name of the only StorageClass that does not exist in the simulated cluster.
 pub(crate) const MISSING_CLASS: &str = "mistyped";
 
 pub(super) fn is_bindable(claim: &Value) -> bool {
@@ -36,7 +36,7 @@ pub(super) fn voter_of(claim: &str) -> Option<u8> {
 }
 
 impl Cluster {
-    /// Handles each claim with the probability `percent`.
+    /// Runs the storage driver, which processes each claim with a probability of `percent` percent.
     pub(super) fn run_storage(&mut self, zab: &mut Zab, percent: u64) {
         for claim in self.store.list(CLAIMS) {
             let (_, pod) = claim.name().split_once('-').unwrap();
@@ -51,7 +51,7 @@ impl Cluster {
                 match pod {
                     None if claim.is_terminating() => self.destroy_volume(zab, claim.name()),
                     _ if claim["status"].is_null() => {}
-                    // Under faults, some file systems grow only when they are mounted again.
+                    // During fault injection, some file systems are expanded only when they are mounted again.
                     pod => self.expand(&claim, pod.as_deref(), !zab.dice.percent(percent)),
                 }
             }

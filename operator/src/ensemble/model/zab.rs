@@ -27,10 +27,11 @@ use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
 use crate::seeded_rng::SeededRng;
 
-/// Offset of the keys of a migration's old servers. No test has an observer in this range.
+/// The offset that is added to the id of a migration's old server to form its key in `Zab::servers`. No test has an observer
+/// in this range.
 pub(crate) const OLD_BASE: u8 = 200;
 
-/// The epoch of the transactions in the backup from which an ensemble can start.
+/// The epoch of the transactions in the simulated backup, from which an ensemble can be bootstrapped.
 pub(crate) const BACKUP_EPOCH: u32 = 7;
 
 /// The implementation of a server.
@@ -45,11 +46,11 @@ pub(crate) enum Kind {
     },
 }
 
-/// A transaction.
+/// A transaction in a server's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) zxid: u64,
-    /// Tells apart the transactions that different histories have under one zxid.
+    /// A unique number that distinguishes transactions with the same zxid in diverged histories.
     serial: u32,
 }
 
@@ -65,14 +66,15 @@ pub(crate) struct Disk {
     pub(crate) config: Membership,
     /// A config in the log that is not committed, as far as the server knows.
     pub(crate) proposed: Option<Membership>,
-    /// The server refuses to start with any other `quorate.ensembleId`.
+    /// The ensemble id stored on the disk. The server refuses to start with any other `quorate.ensembleId`.
     pub(crate) ensemble_id: Option<String>,
     registry: Option<VersionedRegistry>,
-    /// Whether a restored backup waits for the bootstrap request.
+    /// Whether the disk has a restored backup, which the server loads on the bootstrap request.
     has_backup: bool,
-    /// Whether the server has taken over the vote of an old server.
+    /// Whether the server has taken over the vote of an Apache server during a migration.
     pub(crate) has_moved_vote: bool,
-    /// The config with which the server has yielded. A later one ends that state.
+    /// The config version at which the server yielded: it stopped serving in favor of the other side of a fork. Adopting a
+    /// later config ends that state.
     yielded: Option<ConfigVersion>,
 }
 
@@ -81,13 +83,13 @@ impl Disk {
         self.log.last().map_or(0, |entry| entry.zxid)
     }
 
-    /// Returns the key by which an election compares histories.
+    /// Returns the epoch and the last zxid, by which an election compares the servers' histories.
     pub(crate) fn history(&self) -> (u32, u64) {
         (self.epoch, self.zxid())
     }
 }
 
-/// The settings that determine a server's part in the protocol.
+/// The startup settings that determine a server's role in the protocol.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Launch {
     /// The site, or the group of machines, in which the server runs.
@@ -97,7 +99,7 @@ pub(crate) struct Launch {
     pub(crate) is_observer: bool,
     /// Whether the server asks the others for their configs, as the servers of a site do.
     pub(crate) compares_configs: bool,
-    /// The member lines that complete the server's migration; empty without one.
+    /// The member lines that the config will have once the server's migration is complete; empty if it is not migrating.
     pub(crate) migrates_to: Vec<String>,
 }
 
@@ -105,25 +107,26 @@ pub(crate) struct Launch {
 struct Process {
     instance: u32,
     started_s: i64,
-    /// The highest spec generation in a migration request, and the one for which the old server may start.
+    /// The highest spec generation in any migration request. `released` is the generation for which the old server may
+    /// restart.
     generation: i64,
     released: Option<i64>,
-    /// Whether the server has compared itself with the other sites, and may take part in Zab.
+    /// Whether the server has compared its config with the other sites at startup, and may take part in Zab.
     is_admitted: bool,
-    /// The blocker `conflict` or `awaiting-site`.
+    /// The reason that the server reports for not serving: `conflict` or `awaiting-site`.
     blocker: Option<&'static str>,
 }
 
-/// A server, whether or not it runs.
+/// A simulated server, running or stopped.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Server {
     pub(crate) kind: Kind,
     pub(crate) disk: Disk,
     launch: Launch,
     process: Option<Process>,
-    /// The leader under which the server serves.
+    /// The id of the leader that the server follows, or its own id if it leads; `None` while it is not serving.
     leader: Option<u8>,
-    /// The proposals of that leader which follow `disk.log`, oldest first. Empty unless the server is slow.
+    /// The leader's proposals that the server has not logged yet, oldest first. Empty unless the server is slow.
     queue: Vec<Queued>,
 }
 
@@ -144,7 +147,7 @@ impl Server {
             && !lines.any(|line| self.disk.config.lines.contains(line))
     }
 
-    /// Takes `config` as committed if it is newer than the server's own.
+    /// Stores `config` as the committed config if it is newer than the server's current one.
     fn adopt(&mut self, config: &Membership) {
         let own = &self.disk.config;
         if own.voters.is_empty() || (!self.is_static() && config.version > own.version) {
@@ -167,8 +170,8 @@ pub(crate) struct Zab {
     pub(crate) closed_ports: BTreeSet<u8>,
     /// The probability that a proposal, or the commit of a config, reaches a follower.
     pub(crate) reach_percent: u64,
-    /// Whether a person has given up writes, by forcing a promotion or by deleting too many volumes. There may then be
-    /// two leaders until one is fenced.
+    /// Whether the user has accepted the loss of writes, by forcing a promotion or by deleting too many volumes. There may
+    /// then be two leaders until one is fenced.
     pub(crate) is_forced: bool,
     pub(crate) acknowledged: Vec<Entry>,
     /// The source of all random choices in the world.
@@ -176,14 +179,15 @@ pub(crate) struct Zab {
     pub(crate) journal: Journal,
     pub(crate) clients: Clients,
     pub(crate) tenants: Tenants,
-    /// The ids of the in-sync voters that an operator has stopped and that are not back, with their former instances.
+    /// The in-sync voters that an operator has stopped and that have not rejoined: each id, with the stopped process's
+    /// instance.
     away: BTreeMap<u8, u32>,
-    /// The server from which a forced recovery continues, until it is elected.
+    /// The server from which a forced recovery continues. It is cleared at the next election.
     survivor: Option<u8>,
-    /// The last number given to a process or a transaction.
+    /// A counter that provides unique numbers for processes and transactions.
     serial: u32,
     pub(crate) is_founded: bool,
-    /// The epochs of all forced configs.
+    /// The epochs of all configs that a recovery or a promotion has forced. Each starts a fork of the history.
     forks: BTreeSet<u64>,
 }
 
@@ -209,7 +213,7 @@ impl Zab {
         }
     }
 
-    /// Returns a server, which has an empty disk if it is new.
+    /// Returns the server `id`, and creates it with an empty disk if it does not exist.
     pub(crate) fn server(&mut self, id: u8) -> &mut Server {
         self.servers.entry(id).or_default()
     }
@@ -228,7 +232,7 @@ impl Zab {
         };
         self.note_fork(launch.list.version);
         let server = self.server(id);
-        // Only a server that has had a leader has stored a config.
+        // A server stores a config only once it has had a leader. Until then, it uses the member list in `zoo.cfg`.
         if server.disk.epoch == 0 && !launch.list.voters.is_empty() {
             server.disk.config = Membership::default();
         }
@@ -238,7 +242,7 @@ impl Zab {
         self.check_vote_is_unique(id);
     }
 
-    /// Starts a new process with the settings of the last one.
+    /// Restarts a server with unchanged settings.
     pub(crate) fn restart(&mut self, id: u8) {
         self.start(id, self.servers[&id].launch.clone());
     }
@@ -263,7 +267,7 @@ impl Zab {
         disk.has_backup = disk.epoch == 0;
     }
 
-    /// Stops a server and destroys its disk. After the last disk with data, a new ensemble may be founded.
+    /// Stops a server and erases its disk. Once no voter has data, the checks allow a new ensemble to be bootstrapped.
     pub(crate) fn erase(&mut self, id: u8) {
         self.stop(id);
         self.servers.remove(&id);
@@ -323,7 +327,8 @@ impl Zab {
             .collect()
     }
 
-    /// Returns the newest committed config on the disk of any server that has not yielded.
+    /// Returns the newest committed config on any server's disk, ignoring servers that have yielded to the other side of a
+    /// fork.
     pub(crate) fn config(&self) -> Membership {
         let servers = self.servers.values().filter(|server| !server.has_yielded());
         let disks = servers.map(|server| &server.disk);
@@ -332,12 +337,12 @@ impl Zab {
         newest.map(|disk| disk.config.clone()).unwrap_or_default()
     }
 
-    /// Returns the registry in the tree of a server.
+    /// Returns the site registry as the server `id` has stored it.
     pub(crate) fn registry(&self, id: u8) -> Option<VersionedRegistry> {
         self.servers.get(&id)?.disk.registry.clone()
     }
 
-    /// Returns the id under which a server's vote counts, in any config that lists that id.
+    /// Returns the id under which the server `key` votes; `None` for an observer, or a migrating server that has no vote yet.
     fn vote_of(&self, key: u8) -> Option<u8> {
         let server = self.servers.get(&key)?;
         let abstains =

@@ -12,7 +12,7 @@ use crate::ensemble::observe::Fault;
 use crate::ensemble::validate::validate;
 use crate::fixtures::{defaults, ensemble, healthy, now, seconds_ago, valid, valid_with_tls};
 
-/// Step as "pod reason", or the reason of Progressing when there is none.
+/// Summarizes a plan as "POD REASON" for its step, or as the reason of `Progressing` if it has no step.
 fn conclusion(plan: &Plan) -> String {
     match &plan.step {
         Some(Step::Restart {
@@ -42,7 +42,7 @@ fn conclusion(plan: &Plan) -> String {
     }
 }
 
-/// What is done, or what Progressing says.
+/// Returns the description of the plan's step, or the message of `Progressing` if it has no step.
 pub(super) fn said(plan: &Plan) -> String {
     match &plan.step {
         Some(step) => step.text(),
@@ -142,7 +142,7 @@ fn outdated_voter_outside_the_quorum_is_restarted_at_once() {
     // The new revision was bad, its pod crashes, and the spec was reverted.
     let reverted = healthy(&three, 2).outdated(&[3]).crashing(3);
     check("reverted", reverted, "demo-voter-2 OutdatedAndAbsent");
-    // The leader still counts a voter that the kubelet calls unready: it takes part, and others must do so, too.
+    // Voter 3 is unready but still follows the leader, so it counts for the quorum and must wait while voter 1 is down.
     let counted = healthy(&three, 2).outdated(&[3]).silent(3).unready(3, 5);
     check("another is away", counted.starting(1, 5), "RollingOut");
 }
@@ -150,7 +150,7 @@ fn outdated_voter_outside_the_quorum_is_restarted_at_once() {
 #[test]
 fn never_ready_voter_is_restarted_after_a_spec_revert_if_the_others_are_healthy() {
     let three = valid(3);
-    // The spec took the port of its probes away: it follows, says nothing, and is never ready.
+    // A bad spec has broken voter 3's probe port: it follows the leader, but never answers the operator or becomes ready.
     let reverted = |seconds| {
         let observed = healthy(&three, 2).outdated(&[3]).silent(3);
         observed.unready(3, seconds)
@@ -172,13 +172,13 @@ fn never_ready_voter_is_restarted_after_a_spec_revert_if_the_others_are_healthy(
     let report = changing.voter_mut(1).report.as_mut().unwrap();
     report.config.proposed = true;
     check("the members change", changing, "RollingOut");
-    // It says that it serves, and only the kubelet does not get through to it.
+    // The voter tells the operator that it is serving, and only the kubelet's probe fails.
     let heard = healthy(&three, 2).outdated(&[3]).unready(3, 300);
     check("it answers", heard, goes);
-    // A pod that went meanwhile came back from the same bad spec.
+    // A second voter was recreated from the same bad spec before the revert.
     let two = reverted(300).outdated(&[1]).silent(1).unready(1, 300);
     check("two of them", two, goes);
-    // It leads, and what it says does not come through.
+    // The unready voter is the leader, and does not answer the operator.
     let leads = healthy(&three, 3).outdated(&[3]).silent(3);
     let leads = leads.unready(3, 300);
     check("it leads", leads.clone(), goes);
@@ -192,7 +192,7 @@ fn never_ready_voter_is_restarted_after_a_spec_revert_if_the_others_are_healthy(
     check("it leads, and is needed", alone, "RollingOut");
 }
 
-/// Servers whose volumes are empty or damaged, after there was a quorum.
+/// Returns an observation of a bootstrapped ensemble in which the servers `ids` have empty or damaged volumes.
 pub(super) fn without_data(ids: &[u8]) -> Observed {
     let mut observed = healthy(&valid(3), 2).leaderless();
     for id in ids {
@@ -227,7 +227,7 @@ fn empty_volumes_on_a_majority_report_quorum_data_lost_with_the_remedy() {
         "NoLeader",
         "the others can elect"
     );
-    // Whoever is silent may have data.
+    // A voter that does not answer may still have its data, so the quorum does not count as lost.
     assert_eq!(reported(without_data(&[1, 3]).silent(3)), "NoLeader");
     let mut led = without_data(&[1, 3]);
     let report = led.voter_mut(2).report.as_mut().unwrap();
@@ -390,7 +390,7 @@ fn crash_remedy_depends_on_the_cause_of_the_exit() {
 #[test]
 fn self_reported_leader_without_followers_is_not_the_leader() {
     let three = valid(3);
-    // Cut off: it still claims to lead, the others have elected 3.
+    // Server 1 is partitioned and still claims to lead, while the others have elected server 3.
     let mut split = healthy(&three, 3);
     let stale = healthy(&three, 1).voters.remove(&1).unwrap();
     split.voters.insert(1, stale);
@@ -412,7 +412,7 @@ fn rollout_of_any_shape_restarts_each_voter_once_and_keeps_the_quorum() {
             {
                 order.push(server_id);
                 assert!(order.len() <= ids.len(), "{replicas} voters, {order:?}");
-                // While it is away nothing else may go.
+                // While the restarted voter is down, no other voter may be restarted.
                 let revision = Some("new".to_owned());
                 let mut away = observed.clone().starting(server_id, 1);
                 away.voter_mut(server_id).revision.clone_from(&revision);
@@ -445,7 +445,7 @@ fn missing_tls_secret_blocks_restarts_and_sets_degraded() {
 
 #[test]
 fn rollout_waits_for_the_update_window_but_a_crashing_voter_is_restarted_at_once() {
-    // The present of the tests is a Friday, 08:00 UTC.
+    // The tests' fixed current time is a Friday, 08:00 UTC.
     let with_window = |start: &str| {
         let mut object = ensemble(3);
         object.spec.updates = Some(Updates {

@@ -15,7 +15,7 @@ use crate::members::ConfigVersion;
 
 const OLD: &str = "old-id";
 
-/// What was noted for these voters at this version.
+/// Returns the annotations of a volume from the ensemble `id`, which record `voters` at the config `version`.
 fn origin(id: &str, version: u64, voters: &[u8]) -> VolumeOrigin {
     let members = Membership {
         version: ConfigVersion(version),
@@ -29,7 +29,7 @@ fn origin(id: &str, version: u64, voters: &[u8]) -> VolumeOrigin {
     }
 }
 
-/// An ensemble that nobody has looked at yet.
+/// Returns a new `ZkEnsemble` that has no status yet.
 fn new(replicas: i32) -> ZkEnsemble {
     ZkEnsemble {
         status: None,
@@ -64,7 +64,7 @@ fn blocked(object: ZkEnsemble, observed: &Observed, reason: &str) -> String {
     blocked.message
 }
 
-/// Nothing but these volumes.
+/// Returns an observation with only retained volumes, which have the given annotations.
 fn left(origins: &[(u8, VolumeOrigin)]) -> Observed {
     let with = |(id, origin): &(u8, VolumeOrigin)| {
         let volume = ServerVolume {
@@ -88,7 +88,7 @@ fn new_ensemble_without_annotated_volumes_uses_its_uid_as_ensemble_id() {
     let taken = adopt(new(3), &Observed::default()).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
     assert!(!taken.formation.complete);
-    // What an older operator left says nothing; its servers will.
+    // Volumes from an older operator have no annotations, so only their servers can detect a foreign ensemble id.
     let unknown = [1, 2, 3].map(|id| (id, VolumeOrigin::default()));
     let taken = adopt(new(3), &left(&unknown)).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
@@ -144,7 +144,7 @@ fn volumes_of_different_or_unknown_ensembles_block_adoption() {
     let unknown = left(&[(1, known()), (2, VolumeOrigin::default()), (3, known())]);
     let why = unclear(3, &unknown);
     assert!(why.contains("data-demo-voter-1 does not say"), "{why}");
-    // Without noted members, all voters of the spec start with a vote.
+    // If no volume records the members, all voters of the spec start with a vote, so each of their volumes must be identified.
     let no_members = VolumeOrigin {
         members: None,
         ..known()
@@ -197,7 +197,7 @@ fn adoption_waits_for_the_pods_and_claims_of_the_deleted_predecessor() {
     }
 }
 
-/// The retained volume of server 9 of the standby site `name`, whose ensemble has the voters 1 to 3.
+/// Returns an observation with the retained volume of server 9 of the standby site `name`. The ensemble's voters are 1 to 3.
 fn of_standby(name: &str) -> Observed {
     let origin = VolumeOrigin {
         site: Some(name.to_owned()),
@@ -244,7 +244,7 @@ fn volumes_of_a_multi_cluster_member_are_refused_under_a_missing_or_different_si
     blocked(new_site(), &of_standby("west"), "VolumesUnclear");
 }
 
-/// The volumes `ids` of `object`, which had three voters.
+/// Returns an observation with the retained volumes `ids` of the ensemble `object`, which had three voters.
 fn volumes_of(object: &ZkEnsemble, ids: &[u8]) -> Observed {
     let ensemble = validate(object, &defaults()).unwrap().unwrap();
     let lines = [1, 2, 3].map(|id| server_line(&ensemble, id, true));
@@ -364,7 +364,8 @@ fn cloned_ensemble_gets_the_copied_voters_with_its_own_host_names_and_a_higher_e
                 .into_iter()
                 .eq(voters.iter().map(|id| server_line(&valid(3), *id, false)))
         );
-        // Above any one recovery that the annotations have missed, and within the leap that servers accept.
+        // The new epoch must exceed that of a forced recovery that the annotations have missed, but stay within the largest
+        // epoch increase that servers accept.
         let leap = members.version.epoch() - 5;
         assert!(((6 << 16) - 64..=1 << 20).contains(&leap), "{leap}");
         assert!(!members.version.is_of_reconfiguration());

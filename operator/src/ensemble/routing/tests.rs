@@ -1,4 +1,4 @@
-//! Tests that a node is behind one address, and which addresses are published.
+//! Tests that all servers on a node are behind the same client Service, and which Services the connect string lists.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::fixtures::{
 };
 use crate::seeded_rng::SeededRng;
 
-/// Adds a new pod on `node`, whose first letter is its zone. Ids from 32 on are observers.
+/// Adds a new pod on `node`. The first letter of the node's name is its zone. Ids from 32 on are observers.
 fn start(observed: &mut Observed, id: u8, node: &str) {
     let pod = ServerPod {
         pod: id.to_string(),
@@ -34,7 +34,7 @@ fn pods_of(observed: &mut Observed, id: u8) -> &mut BTreeMap<u8, ServerPod> {
     }
 }
 
-/// Applies the labels, and returns the addresses of each node.
+/// Applies the operator's routing labels to the pods, and returns the client addresses that route to each node.
 fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
     for (pod, addresses) in relabelled(&observed.clone()) {
         let id = pod.parse().unwrap();
@@ -53,7 +53,7 @@ fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
     nodes
 }
 
-/// Returns the addresses of the nodes in the order of their names.
+/// Places `pods` on their nodes, and returns the client addresses that route to each node, ordered by node name.
 fn placed(pods: &[(u8, &str)]) -> Vec<Vec<usize>> {
     let mut observed = Observed::default();
     for (id, node) in pods {
@@ -150,7 +150,8 @@ fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
                     "{seed}: {nodes:?}"
                 );
             }
-            // A node moves only if a zone would otherwise lose its clients, or an address would have no node.
+            // A node may change its client address only if a zone would otherwise lose its clients, or an address would have
+            // no node.
             let is_sound = |nodes: &BTreeMap<String, Addresses>| {
                 let is_local = |zone: &&str| {
                     let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));

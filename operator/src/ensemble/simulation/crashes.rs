@@ -38,8 +38,8 @@ fn errors(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     times.into_iter().filter(|_| first).map(switch).collect()
 }
 
-/// Runs the scenario once for each failpoint in a sample of those that it reaches, with the faults that `how` returns, and asserts that the
-/// end state equals that of a fault-free run.
+/// Runs the scenario once for each sampled failpoint, with the faults that `how` returns. Asserts that the end state equals
+/// that of a fault-free run.
 async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<FailpointRule>) {
     let (world, reached) = undisturbed(operation).await;
     let expected = outcome(&world);

@@ -1,5 +1,5 @@
-//! A world with a user and an operator for each site. A test runs the operators call by call, so that other events
-//! interleave: a reconcile may act on a stale view, and may end between any two calls.
+//! A test harness with a simulated user and operator for each site. A test runs the operators call by call, so that other
+//! events interleave: a reconcile may act on a stale observation, and may be killed between any two calls.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) struct Site {
     operator: Option<Arc<Operator>>,
     processes: u32,
     reconcile: Option<Reconcile>,
-    /// The last reconcile of an operator that has lost the Lease.
+    /// The unfinished reconcile of an operator that has lost the Lease.
     deposed: Option<Reconcile>,
 }
 
@@ -73,7 +73,7 @@ impl Site {
         self.world.cluster().broken_images.insert(self.image());
     }
 
-    /// Moves on to the next image if the desired one does not work.
+    /// Changes the desired image to the next tag if the current image is broken.
     pub(crate) fn correct_image(&mut self) {
         let cluster = self.world.cluster();
         while cluster.broken_images.contains(&self.image())
@@ -118,12 +118,12 @@ impl Site {
         });
     }
 
-    /// Kills the operator. A new process makes the next call.
+    /// Kills the site's operator. The next reconcile starts a new process.
     pub(crate) fn kill_operator(&mut self) {
         (self.operator, self.reconcile) = (None, None);
     }
 
-    /// Takes the Lease from the operator, whose reconcile may still continue.
+    /// Takes the Lease away from the operator. Its reconcile in progress can still be resumed.
     pub(crate) fn depose_operator(&mut self) {
         (self.operator, self.deposed) = (None, self.reconcile.take());
         self.world.cluster().expire_lease();
@@ -177,7 +177,7 @@ impl Site {
     }
 }
 
-/// All sites of a world. It dereferences to the world, with the cluster of the first site.
+/// The simulated world with all its sites. It dereferences to the `World` handle of the first site.
 pub(crate) struct Harness {
     pub(crate) sites: Vec<Site>,
     /// The source of the test's own random choices.
@@ -209,8 +209,8 @@ impl Harness {
         }
     }
 
-    /// Continues the reconcile of a site, or begins one, and runs it until `pause`. Returns its plan, unless it has none
-    /// or has failed.
+    /// Resumes or starts a site's reconcile, and runs it until `pause`. Returns its plan; `None` if it has not planned yet or
+    /// has failed.
     pub(crate) fn advance(&mut self, index: usize, pause: Pause) -> Option<Arc<Planned>> {
         let site = Some(&mut self.sites[index]).filter(|site| !site.is_lost)?;
         site.apply_changes();
@@ -230,13 +230,13 @@ impl Harness {
         planned
     }
 
-    /// Polls the leader of the first site, and returns the number of reconciles that this triggers.
+    /// Runs the operator's lag poll against the first site's leader, and returns the number of reconciles that it triggers.
     pub(crate) fn poll_lag(&mut self) -> usize {
         let operator = self.runtime.block_on(self.sites[0].running_operator());
         self.runtime.block_on(lag_poll::poll(&operator, None)).len()
     }
 
-    /// Lets the deposed operator of a site finish its reconcile.
+    /// Resumes the reconcile of a site's former operator, which has lost the Lease, and runs it to completion.
     pub(crate) fn resume_deposed(&mut self, index: usize) {
         if let Some(mut run) = self.sites[index].deposed.take() {
             let result = self
@@ -283,7 +283,8 @@ impl Harness {
         false
     }
 
-    /// Chooses a pause. Most calls are reads before the plan, so the points after it get extra weight.
+    /// Chooses a random point at which to pause a reconcile. Most calls are reads before planning, so later points get extra
+    /// weight.
     pub(crate) fn any_pause(&mut self) -> Pause {
         let calls = [
             "get-leases",
@@ -315,7 +316,7 @@ impl Harness {
         self.zab().journal.violation.clone().map_or(Ok(()), Err)
     }
 
-    /// Returns the journal, the conditions of each site, and `failure` as the last line.
+    /// Formats a failure report: the event log, the conditions of each site, and `failure` as the last line.
     pub(crate) fn explain(&self, failure: &str) -> String {
         let mut text = self.zab().journal.text();
         for site in &self.sites {

@@ -17,7 +17,7 @@ use crate::failpoints::{Action, FailpointRule, Failpoints};
 /// Number of reconciles of one operator process.
 const RECONCILES: u32 = 4;
 
-/// Number of processes that is enough to move three votes between the old and the new servers.
+/// Number of operator processes that is enough to move three votes between the old and the new servers.
 const PROCESSES_MAX: u32 = 12;
 
 const CALLS: [&str; 5] = [
@@ -56,7 +56,7 @@ async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
     assert_eq!(journal.violation, None, "{}", journal.text());
 }
 
-/// Runs a migration, its rollback and a second migration, with the failpoints `switches` in each stage.
+/// Runs a migration, its rollback and a second migration, with the failpoint rules `rules` active in each stage.
 pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
     let (world, mut reached) = (world(), FailpointCounts::new());
     let mut operate = async |state: &str, switches: &[FailpointRule]| {

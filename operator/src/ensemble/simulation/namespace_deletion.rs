@@ -28,7 +28,7 @@ fn forbidden_events(target: &ApiCall, _: &Value) -> Option<Value> {
     (target.resource == "events").then(|| refusal(403, "Forbidden", "no events", &[]))
 }
 
-/// Deletes all pods of an ensemble with the edited spec, and reconciles under `rule`. Returns the ensemble's gauges.
+/// Deletes all pods of an ensemble with the edited spec, and reconciles with the admission rule `rule`. Returns the gauges.
 async fn delete_pods(world: &World, edit: fn(&mut Value), rule: AdmissionRule) -> Vec<String> {
     tell(world, |_| Vec::new()).await.unwrap();
     lease_runs_out(world);

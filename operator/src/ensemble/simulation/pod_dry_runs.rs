@@ -48,7 +48,7 @@ fn shrunk_quota(target: &ApiCall, _: &Value) -> Option<Value> {
     tries(target).then(|| refusal(403, "Forbidden", message, &[]))
 }
 
-/// Runs an operator while the admission rule `law` checks its pod dry runs, and returns how many pods were restarted.
+/// Runs an operator while the admission rule `rule` checks its pod dry runs, and returns how many pods were restarted.
 async fn restarted(world: &World, law: AdmissionRule) -> usize {
     let before = uids(world);
     world.cluster().laws.refuses = Some(law);

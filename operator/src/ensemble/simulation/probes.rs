@@ -1,5 +1,5 @@
-//! Tests whether the conditions are true, by comparing them with the servers, and by killing a voter in a copy of the
-//! world in which no operator runs.
+//! Checks that the status conditions are accurate. It compares them with the simulated servers, and kills a voter in a copy of
+//! the simulation in which no operator runs.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::ensemble::model::tap::{Pause, Planned};
 use crate::ensemble::model::zab::Zab;
 
 impl Harness {
-    /// Runs the reconcile of a site to its end, and tests the conditions that it wrote. They describe the state before
-    /// the reconcile's own changes, so only a reconcile without changes and pauses is tested.
+    /// Runs a site's reconcile to completion, and verifies the conditions that it wrote. The conditions describe the state
+    /// before the reconcile's own changes, so they are verified only if it changed nothing and was never paused.
     pub(crate) fn reconcile_and_probe(&mut self, index: usize) -> Option<Arc<Planned>> {
         let world = self.site(index);
         let changes = || world.cluster().checks.changes_by_operators;
@@ -68,7 +68,7 @@ impl Harness {
     }
 }
 
-/// Whether a server fails for a reason that shows only when it is started with its template.
+/// Whether the server `id` has a broken image or setting that no validation could detect before the server starts.
 fn fails_unforeseeably(cluster: &Cluster, id: u8) -> bool {
     cluster.pod(id).is_some_and(|pod| match &pod.container {
         Container::Exited(why) => {
@@ -112,7 +112,7 @@ fn kill(world: &World, id: u8, loses_pod: bool, keeps_quorum: bool) -> Result<()
         if claim_uid(cluster) != claim {
             return Err("its volume is gone".to_owned());
         }
-        // A bad change may reach one voter.
+        // A bad image or setting may take down one voter, because the operator cannot detect it without trying.
         match zab.runs(id) || (fails_unforeseeably(cluster, id) && count_victims(cluster, zab) == 1)
         {
             true => Ok(()),

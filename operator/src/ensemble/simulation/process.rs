@@ -25,7 +25,8 @@ use crate::traces::ReconcileTraces;
 /// Virtual time between reconciles, in seconds.
 const RECONCILE_INTERVAL_S: i64 = 3;
 
-/// The same after a reconcile that has changed nothing. It covers the time for which a new pod must be stable.
+/// Virtual time, in seconds, after a reconcile that has changed nothing. It covers the time for which a new pod must be
+/// stable.
 const WAITING_INTERVAL_S: i64 = 10;
 
 /// The ensemble counts as converged after more than this many consecutive idle reconciles.

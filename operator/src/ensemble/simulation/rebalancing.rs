@@ -10,7 +10,7 @@ use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::{NAME, NAMESPACE, World};
 use crate::failpoints::{Failpoints, Site};
 
-/// A running ensemble of three voters with the connections that a rolling restart leaves.
+/// A running ensemble of three voters whose client connections are as unbalanced as after a rolling restart.
 struct Uneven {
     world: World,
     operator: Operator,
@@ -91,7 +91,7 @@ async fn operator_rebalances_once_and_again_only_after_a_server_has_restarted() 
     uneven
         .world
         .with(|cluster, zab| cluster.lose_pod(zab, "demo-voter-2"));
-    // The status still says Ready at first. Then the new pod is too young.
+    // No connection is closed: at first the status is stale and still says Ready, and later the new pod is too young.
     assert_eq!(uneven.balance(5, true).await, 0);
     uneven.balance(40, true).await;
     assert!(uneven.is_even());

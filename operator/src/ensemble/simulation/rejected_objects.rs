@@ -49,7 +49,7 @@ fn absent_webhook(target: &ApiCall, _: &Value) -> Option<Value> {
     is(target, "apply", "configmaps").then(|| refusal(500, "InternalError", message, &[]))
 }
 
-/// Runs an operator for a few reconciles under the admission rule `law`, then lets its Lease expire.
+/// Runs an operator for a few reconciles with the admission rule `rule`, then lets its Lease expire.
 async fn work(world: &World, law: Option<AdmissionRule>) {
     world.cluster().laws.refuses = law;
     let end = live(world, "operator", &Failpoints::default(), SOON).await;

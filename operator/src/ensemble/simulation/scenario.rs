@@ -173,7 +173,7 @@ pub(super) fn lease_runs_out(world: &World) {
 /// The number of times that each failpoint was reached, summed over all processes of a scenario.
 pub(super) type FailpointCounts = BTreeMap<Site, u32>;
 
-/// Whether `site` lies before a read. A crash or an error there has the same effect as one after the read.
+/// Whether the failpoint `site` comes before a read. A crash or an error before a read has the same effect as one after it.
 pub(super) fn precedes_read(site: Site) -> bool {
     site.when == When::Before
         && ["get-", "list-"]
@@ -181,8 +181,8 @@ pub(super) fn precedes_read(site: Site) -> bool {
             .any(|verb| site.call.starts_with(verb))
 }
 
-/// Runs operator processes one after another until the ensemble has converged after all spec edits. `switches` returns
-/// the failpoint rules for each process, given its number (from 1).
+/// Runs operator processes one after another until the ensemble has converged after all spec edits. `rules` returns the
+/// failpoint rules for each process, given its number (from 1).
 pub(super) async fn tell(
     world: &World,
     mut switches: impl FnMut(u32) -> Vec<FailpointRule>,

@@ -1,11 +1,11 @@
-//! The choice of seeds for random walks, and of the cases that a short run tests.
+//! Chooses the seeds for random walks (simulations of random events), and the subset of cases that a quick test run covers.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Maximum number of failed walks that are printed.
+/// Maximum number of failed seeds whose failures are printed.
 const FAILURES_MAX: usize = 20;
 
-/// Number of walks within which a mutant must be caught.
+/// Number of seeds within which a random walk must detect an injected bug.
 const MUTANT_WALKS_MAX: u64 = 1_000;
 
 fn variable(name: &str) -> Option<u64> {
@@ -16,8 +16,8 @@ fn variable(name: &str) -> Option<u64> {
     )
 }
 
-/// Returns the middle one of `cases`, which keeps `cargo test` short. Returns all of them if `QUORATE_EXHAUSTIVE` is set,
-/// as by `.cargo/exhaustive.toml`.
+/// Returns only the middle element of `cases`, which keeps `cargo test` short. Returns all of them if `QUORATE_EXHAUSTIVE` is
+/// set, as `.cargo/exhaustive.toml` does.
 pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
     let cases: Vec<T> = cases.into_iter().collect();
     let (skipped, taken) = match std::env::var_os("QUORATE_EXHAUSTIVE") {
@@ -27,8 +27,8 @@ pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Ite
     cases.into_iter().skip(skipped).take(taken)
 }
 
-/// Returns `QUORATE_PLANNER_RUNS` seeds from `QUORATE_PLANNER_SEED` on. The seed alone selects one walk. Without either,
-/// returns a [`sample`] of the first `default_count` seeds.
+/// Returns `QUORATE_PLANNER_RUNS` consecutive seeds, starting at `QUORATE_PLANNER_SEED`, or only that seed if no count is set.
+/// If neither variable is set, returns a [`sample`] of the first `default_count` seeds.
 fn seeds(default_count: u64) -> Vec<u64> {
     let first = variable("QUORATE_PLANNER_SEED");
     match variable("QUORATE_PLANNER_RUNS").or(first.map(|_| 1)) {
@@ -37,7 +37,7 @@ fn seeds(default_count: u64) -> Vec<u64> {
     }
 }
 
-/// Asserts that every walk succeeds. An error is the walk's journal, with the failure as its last line.
+/// Asserts that `walk` succeeds for every seed. Its error is the simulation's event log, with the failure as the last line.
 #[track_caller]
 pub(crate) fn check_walks(default_count: u64, walk: impl Fn(u64) -> Result<(), String>) {
     let failures = seeds(default_count).into_iter().filter_map(|seed| {
@@ -55,7 +55,7 @@ pub(crate) fn check_walks(default_count: u64, walk: impl Fn(u64) -> Result<(), S
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
-/// Asserts that some walk with `mutant` ends in a failure that contains `symptom`, and passes without the mutant.
+/// Asserts that for some seed, the walk fails with `symptom` if the bug `mutant` is injected, and passes without the bug.
 ///
 /// The search starts at `hint`, the seed that last caught the mutant, or at `QUORATE_PLANNER_SEED`. An outdated hint only
 /// costs time.

@@ -31,7 +31,7 @@ const ROUNDS_TO_TAKE_OVER: u32 = 6;
 struct SiteCluster {
     world: World,
     operator: Option<Operator>,
-    /// Shared by the successive operator processes, so that a rule's count spans them.
+    /// The failpoints that successive operator processes share, so that hit counts continue across crashes.
     failpoints: Failpoints,
     /// The number of rounds until the next operator process starts.
     rounds_down: u32,
@@ -101,7 +101,7 @@ impl SiteCluster {
         }
     }
 
-    /// Whether the status is current and `Ready`, and shows that no site holds the lease.
+    /// Whether the site has converged: its status is current and `Ready`, and no site holds the shared lease.
     fn rests(&self) -> bool {
         let cluster = self.world.cluster();
         cluster.is_ready()
@@ -118,7 +118,7 @@ impl Sites {
         Self { clusters, world }
     }
 
-    /// Creates converged sites from their roles and replica counts. The first one founds the ensemble.
+    /// Creates converged sites from their roles and replica counts. The first site bootstraps the ensemble.
     async fn founded(sites: &[(&str, i32)]) -> Self {
         let create = |((role, replicas), first_id): (&(&str, i32), i32)| {
             let mut cluster = Cluster::new(*replicas);
@@ -154,7 +154,7 @@ impl Sites {
         self.world.pass(3);
     }
 
-    /// Runs rounds until all sites have rested for several in a row.
+    /// Runs rounds until all sites have stayed converged for three rounds in a row.
     async fn converge(&mut self) -> Result<(), String> {
         let mut rests = 0;
         for _ in 0..ROUNDS_MAX {
@@ -228,7 +228,7 @@ async fn roll_out(sites: &mut Sites) -> Result<(), String> {
 
 const PRIMARY_AND_STANDBY: [(&str, i32); 2] = [("Voter", 2), ("Standby", 2)];
 
-/// Returns the failpoints that founding, joining, a switchover and the export of a Service reach.
+/// Returns the failpoints that are reached by bootstrapping, joining, a switchover and the export of a Service.
 pub(super) async fn calls_of_sites() -> BTreeSet<Site> {
     let mut sites = Sites::founded(&PRIMARY_AND_STANDBY).await;
     switch_over(&mut sites).await.unwrap();
@@ -251,8 +251,8 @@ pub(super) async fn calls_of_sites() -> BTreeSet<Site> {
     sites.reached().into_keys().collect()
 }
 
-/// Runs `scenario` once for each failpoint that it reaches. Each site's operators crash there at the first two hits and
-/// halfway.
+/// Runs `scenario` once for each failpoint that it reaches. Each site's operator crashes at that failpoint's first two hits,
+/// and again halfway through its hits.
 async fn crash_everywhere(start: &Sites, scenario: impl AsyncFn(&mut Sites) -> Result<(), String>) {
     let mut undisturbed = start.copy(&[]);
     scenario(&mut undisturbed).await.unwrap();

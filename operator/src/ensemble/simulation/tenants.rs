@@ -75,7 +75,7 @@ impl Solr {
         self.edit(json!({"whenDeleted": when_deleted})).await
     }
 
-    /// Writes the Secret `own` with this password.
+    /// Writes the user-provided Secret named `own`, with this password.
     fn provide(&self, password: &str) {
         let data = json!({"password": STANDARD.encode(password)});
         let mut cluster = self.world.cluster();

@@ -38,14 +38,14 @@ const EVENTS: u32 = 80;
 
 type Action = fn(&mut Walk);
 
-/// The actions that a walk may use.
+/// The set of actions from which a random walk chooses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
-    /// Failures and changes of the spec.
+    /// Infrastructure failures and spec changes.
     Faults,
-    /// The careless administrator too.
+    /// Failures and spec changes, plus an administrator's mistakes.
     Mistakes,
-    /// All of these, before, during and after a migration.
+    /// Failures, spec changes and mistakes, before, during and after a migration.
     Migration,
 }
 
@@ -56,7 +56,8 @@ struct Walk {
     backup: Option<Backup>,
     /// The `namespace/name` of the ensemble from which this one was copied.
     original: Option<String>,
-    /// The reasons of `Degraded` with which the operator may stop for good, because evidence has been destroyed.
+    /// The `Degraded` reasons that are acceptable end states, because the walk has destroyed what the operator needs to
+    /// recover.
     dead_ends: Vec<&'static str>,
 }
 
@@ -107,7 +108,7 @@ impl Walk {
         bootstrap.is_some_and(|bootstrap| bootstrap.from_ensemble.is_some())
     }
 
-    /// Lets twelve seconds pass without faults, runs a reconcile to its end, and tests the conditions that it wrote.
+    /// Advances twelve seconds without faults, runs a reconcile to completion, and verifies the conditions that it wrote.
     fn round(&mut self) {
         (0..3).for_each(|_| self.world.pass(4));
         self.world.reconcile_and_probe(0);
@@ -206,7 +207,7 @@ impl Walk {
             self.world.check()?;
         }
         self.settle()?;
-        // Another change finds whatever the faults have left behind, such as the volumes of former voters.
+        // Scale once more, to expose latent damage from the faults, such as stale volumes of former voters.
         edits::scale_voters(self);
         for change in [edits::scale_observers, edits::grow_volumes] {
             if self.chance(20) {
@@ -217,7 +218,7 @@ impl Walk {
     }
 }
 
-/// Runs one walk. The error is its journal, with the failure as the last line.
+/// Runs one random walk. An error is the event log, with the failure as the last line.
 fn walk(theme: Theme, seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let cluster = match theme {
         Theme::Faults | Theme::Mistakes => Cluster::new(3),

@@ -171,7 +171,7 @@ fn observer_id_blocks_are_recorded_before_pods_exist_and_kept_after_removal() {
         counts.selector,
         "quorate.dev/ensemble=demo,quorate.dev/role=observer"
     );
-    // A zone that has no observers any more keeps its block.
+    // A zone keeps its block of server ids after its last observer is removed.
     let none = with_decisions(Some(&status), &valid(3), &plan_of(&observed));
     assert_eq!(bases(&none), expected);
     let reported = compose(

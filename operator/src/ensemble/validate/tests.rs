@@ -64,7 +64,7 @@ fn valid_spec_passes_and_an_invalid_one_is_rejected_with_its_field() {
         Err(InvalidSpec::ConfigKeyOwned("quorate.handOver".into())),
     );
     check(with("quorate.log.level", "info"), Ok(()));
-    // Servers read these as the ones without the prefix.
+    // Servers ignore the prefix `zookeeper.`, so the operator's own keys are rejected with that prefix too.
     for key in [
         "zookeeper.dataDir",
         "zookeeper.clientPort",
@@ -161,7 +161,7 @@ fn every_example_is_valid() {
         }
         let mut settings = defaults();
         if path.ends_with("platform.yaml") {
-            // The chart values that the example's header asks for.
+            // Grant the permissions that the example's header comment tells users to set in the chart's values.
             settings.pods.permissions = vec![Permission::Containers, Permission::SecurityContext];
             settings.pods.service_accounts = vec!["orders".to_owned()];
         }

@@ -6,7 +6,7 @@ use super::*;
 use crate::fixtures::{from_backup, site_spec, tls};
 use crate::{ClientTlsMode, PeerTlsMode, PeerTlsPhase};
 
-/// A new object whose `spec.site` has the first id 9, unless `fields` says otherwise.
+/// Returns a new `ZkEnsemble` with `spec.site.firstId` set to 9. `fields` overrides fields of `spec.site`.
 fn new_site(fields: &Value) -> ZkEnsemble {
     let mut site = json!(site_spec(9));
     for (key, value) in fields.as_object().unwrap() {

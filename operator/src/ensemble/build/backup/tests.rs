@@ -46,7 +46,7 @@ fn backup_server_is_an_observer_without_client_ports() {
         args.contains(&json!("--observer")) && args.contains(&json!("63")),
         "{args:?}"
     );
-    // Services find ports by their names.
+    // Services select target ports by name, so the backup pod must have no port with a client port's name.
     let ports = server["ports"].as_array().unwrap();
     let names: Vec<&Value> = ports.iter().map(|port| &port["name"]).collect();
     assert_eq!(names, ["quorum", "election", "admin"]);

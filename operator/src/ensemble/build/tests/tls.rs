@@ -7,7 +7,7 @@ use super::*;
 use crate::ensemble::validate::tls::CertificateSource;
 use crate::fixtures::{listener, valid, valid_with_observers, valid_with_tls};
 
-/// The settings of `zoo.cfg` that speak of TLS.
+/// Returns the TLS-related lines of `zoo.cfg`.
 fn tls_settings(ensemble: &ValidatedEnsemble) -> Vec<String> {
     let data = build_of(ensemble).config.data.unwrap();
     let of_tls = |line: &&str| {
@@ -93,8 +93,8 @@ fn service_and_container_ports_follow_the_client_tls_mode() {
     assert_eq!(numbers(ClientTlsMode::Require), [2281]);
 }
 
-/// apache/pulsar-helm-chart 359: a new certificate was there, and the servers kept the old one. The kubelet
-/// brings nothing new to single files (subPath), and restarts for a renewal cost leaders.
+/// The kubelet never updates a `subPath` mount, so servers would keep an old certificate (as in apache/pulsar-helm-chart 359).
+/// Restarting them for each renewal would cause leader elections.
 #[test]
 fn tls_secret_is_mounted_as_a_directory_and_its_name_changes_the_template() {
     let mut ensemble = valid_with_tls(None);
@@ -116,7 +116,7 @@ fn tls_secret_is_mounted_as_a_directory_and_its_name_changes_the_template() {
     );
     let template = at(&built.voters, "/spec/template").to_string();
     assert!(!template.contains("demo-ca"), "servers have no use for it");
-    // Which Secret it is, a restart has to bring; what is in it, none.
+    // Switching to another Secret needs a restart. A change of the Secret's content does not.
     let before = template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default());
     ensemble.tls.source = CertificateSource::Secret("from-elsewhere".to_owned());
     assert_ne!(

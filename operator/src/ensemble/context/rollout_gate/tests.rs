@@ -1,4 +1,4 @@
-//! Tests when the rollout permit is granted, kept and released.
+//! Tests when the permit that lets one ensemble at a time roll out a new default image is granted, kept and released.
 
 use super::*;
 use crate::ensemble::plan::RestartReason;
@@ -86,7 +86,7 @@ fn stalled_upgrade_rollout_still_blocks_other_ensembles_after_an_operator_restar
         &gate,
         &healthy(&a, 2).outdated(&[2, 3]).crashing(1)
     ));
-    // A pod that is down outside a rollout says nothing about the image.
+    // A pod that crashes outside a rollout is no evidence against the new image, so it does not block other ensembles.
     assert!(is_free_after(&gate, &healthy(&a, 2).crashing(1)));
 }
 

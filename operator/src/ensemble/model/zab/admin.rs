@@ -1,4 +1,4 @@
-//! The admin API of the modelled servers. An error is the message of a refusal.
+//! The admin API of the simulated servers. An `Err` is the message with which a server rejects the request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,7 +118,7 @@ impl Zab {
         })
     }
 
-    /// Makes a survey through the server `id`. Every server that it can reach counts as one of its seeds.
+    /// Asks the server `id` for the state of all servers that it can reach, as the operator's survey request does.
     pub(crate) fn survey(&self, id: u8, check_reachability: bool) -> Result<Survey, String> {
         let server = self.servers.get(&id).filter(|_| self.runs(id));
         let disk = &server.ok_or("the server does not run")?.disk;
@@ -235,7 +235,7 @@ impl Zab {
             .ok_or_else(|| "the server has restarted".to_owned())
     }
 
-    /// Lets a server without a history vote, with the restored backup if it has one.
+    /// Handles a bootstrap request: lets an empty server vote, after loading the restored backup if it has one.
     pub(crate) fn bootstrap(&mut self, id: u8, request: BootstrapRequest) -> Result<(), String> {
         self.check_instance(id, &request.instance.ids().collect::<String>())?;
         let disk = &mut self.server(id).disk;
@@ -259,7 +259,7 @@ impl Zab {
         Ok(())
     }
 
-    /// Executes a command of a migration on a new server.
+    /// Handles a migration request that moves a vote between an Apache server and the new server `id`.
     pub(crate) fn move_vote(&mut self, id: u8, request: VoteRequest) -> Result<(), String> {
         self.check_instance(id, &request.instance.ids().collect::<String>())?;
         let generation = i64::from(request.generation);

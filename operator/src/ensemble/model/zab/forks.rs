@@ -1,5 +1,5 @@
-//! The behaviour of servers on different sides of a fork. A side is named by the epoch of its forced config, and the
-//! original history is side 0.
+//! Simulates servers after a forced recovery or promotion has forked the history. Each branch is called a side, and is
+//! identified by the epoch of its forced config. The original history is side 0.
 
 use quorate_admin::site::Tombstone;
 use quorate_admin::status::BlockerPage;
@@ -27,7 +27,7 @@ impl Server {
         registry.flat_map(|found| &found.registry.removed)
     }
 
-    /// Whether this server knows of a removal of all voters of `other`, and `other` does not.
+    /// Whether all voters in the config of `other` were removed from the ensemble by a removal that only this server knows of.
     fn has_removed(&self, other: &Self) -> bool {
         let is_news = |removal: &&Tombstone| other.tombstones().all(|known| known != *removal);
         let is_removed =
@@ -37,7 +37,7 @@ impl Server {
 }
 
 impl Zab {
-    /// Remembers `version` if it is that of a forced config.
+    /// Records the start of a fork if `version` belongs to a config that a recovery or a promotion has forced.
     pub(super) fn note_fork(&mut self, version: ConfigVersion) {
         if version.is_forked_since(ConfigVersion::default()) && !version.is_of_reconfiguration() {
             self.forks.insert(version.epoch());
@@ -52,13 +52,14 @@ impl Zab {
         self.side_at(config.version.epoch())
     }
 
-    /// Returns the side whose config the server `id` has.
+    /// Returns the branch of a forked history that the server `id` is on: the epoch of its forced config, or 0 for the
+    /// original.
     pub(crate) fn side(&self, id: u8) -> u64 {
         let server = self.servers.get(&id);
         server.map_or(0, |server| self.side_of(&server.disk.config))
     }
 
-    /// Iterates over the servers that `id` can reach and that have not yielded.
+    /// Iterates over the servers that `id` can reach, except those that have yielded to the other side of a fork.
     pub(super) fn peers(&self, id: u8) -> impl Iterator<Item = &Server> {
         let servers = self.servers.iter();
         servers
@@ -66,14 +67,16 @@ impl Zab {
             .map(|(_, peer)| peer)
     }
 
-    /// Whether the server `id` accepts a newer config from `peer`. Of another side, only one that serves has authority.
+    /// Whether the server `id` accepts a newer config from `peer`. A peer on another side of a fork must be serving to be
+    /// trusted.
     pub(super) fn may_adopt(&self, id: u8, peer: &Server) -> bool {
         let own = &self.servers[&id];
         let fences = own.kind == Kind::Quorate && peer.leader.is_some() && !own.has_removed(peer);
         !own.has_yielded() && (fences || self.side(id) == self.side_of(&peer.disk.config))
     }
 
-    /// Compares a server of a site with the other sides, and returns whether it takes part in Zab.
+    /// Compares the server `id` with reachable servers on other sides of a fork, which may make it yield or wait. Returns
+    /// whether it may take part in Zab.
     pub(super) fn admit(&mut self, id: u8) -> bool {
         let (own, side) = (&self.servers[&id], self.side(id));
         let side_of = |peer: &Server| self.side_of(&peer.disk.config);
@@ -101,7 +104,7 @@ impl Zab {
         }
     }
 
-    /// Whether the server `id` has logged transactions that a fork in the history of `leader` has lost.
+    /// Whether the server `id` is on another side of a fork than `leader`, and has transactions that `leader` lacks.
     pub(super) fn conflicts_with(&self, id: u8, leader: u8) -> bool {
         let [own, of_leader] = [id, leader].map(|id| &self.servers[&id].disk);
         self.servers[&id].kind == Kind::Quorate
@@ -109,7 +112,7 @@ impl Zab {
             && own.log.iter().any(|entry| !of_leader.log.contains(entry))
     }
 
-    /// Sets aside the transactions of every server that refuses its leader, as `accept-loss` does.
+    /// Discards the log of every server that is blocked by a history conflict with its leader, as `accept-loss` does.
     pub(crate) fn accept_losses(&mut self) {
         for (id, server) in &mut self.servers {
             if server.blocker() == Some(BlockerPage::CONFLICT) {

@@ -1,4 +1,4 @@
-//! The safety invariants of the servers, and the limits within which faults must not cost data.
+//! The safety invariants of the simulated servers, and the predicates that say which faults the ensemble must survive.
 
 use super::{Disk, OLD_BASE, Zab};
 
@@ -43,8 +43,8 @@ impl Zab {
         }
     }
 
-    /// Records that an operator stops a server. If that is an in-sync voter, no other may be away for the same reason,
-    /// and the others must keep up with the leader.
+    /// Records that an operator stops a server. For an in-sync voter, checks that no other voter is still down after an
+    /// operator's stop, and that the remaining quorum does not lag.
     pub(crate) fn note_stop(&mut self, key: u8) {
         let (Some(leader), Some(id)) = (self.leader_of(key), self.vote_of(key)) else {
             return;
@@ -58,7 +58,7 @@ impl Zab {
         }
     }
 
-    /// Checks that no voter other than `id` is away by an operator's step.
+    /// Checks that no voter other than `id` is still down because an operator stopped it.
     pub(crate) fn check_none_away(&mut self, id: u8, step: &str) {
         self.note_returns();
         if let Some(other) = self.away.keys().find(|other| **other != id) {
@@ -67,7 +67,7 @@ impl Zab {
         }
     }
 
-    /// Stops counting a voter as away once another process serves under its id, or it has no vote any more.
+    /// Removes a voter from the set of stopped voters once a new process serves under its id, or it has lost its vote.
     pub(super) fn note_returns(&mut self) {
         for (id, old) in self.away.clone() {
             let is_back = self.servers.iter().any(|(key, server)| {
@@ -96,7 +96,7 @@ impl Zab {
         self.acknowledged.retain(|entry| log.contains(entry));
     }
 
-    /// Whether a server is a voter that no person has given up.
+    /// Whether the server `id` is a voter whose data must be kept: the user has neither abandoned it nor accepted data loss.
     pub(crate) fn is_needed(&self, id: u8) -> bool {
         self.is_founded
             && !self.is_forced
@@ -127,7 +127,7 @@ impl Zab {
     /// Returns the disks of the voters, other than `except`, that have their data and the committed config.
     fn current_disks(&self, except: Option<u8>) -> Vec<&Disk> {
         let config = self.config();
-        // An old server that a migration has stopped does not come back.
+        // An Apache server that a migration has stopped never restarts, so its disk does not count.
         let stays = |key: u8| {
             key < OLD_BASE || (self.runs(key) && !self.away.contains_key(&(key - OLD_BASE)))
         };

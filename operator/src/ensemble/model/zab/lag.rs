@@ -9,15 +9,15 @@ use super::{Entry, Server, Zab, now_s};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::model::tap;
 
-/// The lag, in seconds, from which a server is behind. The clock has whole seconds.
+/// The lag, in seconds, from which a server counts as lagging. The virtual clock has a resolution of one second.
 const BEHIND_S: i64 = 2;
 
 /// The cause of a server's lag. It belongs to the node, so it outlasts a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slowness {
-    /// Proposals arrive late. This does not affect a leader.
+    /// A slow network link: proposals arrive late. This does not affect a leader.
     Link,
-    /// Proposals arrive and are submitted to the log, which flushes them late.
+    /// A slow disk: proposals arrive on time, but are flushed late.
     Disk,
 }
 
@@ -63,13 +63,14 @@ impl Zab {
         }
     }
 
-    /// Whether the servers of `leader` that are not slow form a quorum.
+    /// Whether `servers` still form a quorum for `leader` without the slow ones.
     pub(super) fn commits_without_slow(&self, leader: u8, mut servers: BTreeSet<u8>) -> bool {
         servers.retain(|id| !self.is_slow(*id));
         self.has_quorum(&self.servers[&leader].disk.config, &servers)
     }
 
-    /// Drops the queues of servers without a leader, and logs those that no longer wait or that a quorum needs.
+    /// Discards the queued proposals of servers without a leader. Logs those of servers that are fast again or that a quorum
+    /// needs.
     pub(super) fn settle_queues(&mut self) {
         let queueing = self.servers.iter().filter(|(_, s)| !s.queue.is_empty());
         for id in Vec::from_iter(queueing.map(|(id, _)| *id)) {
@@ -83,14 +84,14 @@ impl Zab {
         }
     }
 
-    /// Lets a client write while any server is slow, so that it falls behind again after each synchronization.
+    /// Proposes a client write if any server is slow, so that the slow server lags again after each synchronization.
     pub(crate) fn keep_writing(&mut self) {
         if let Some(leader) = self.leaders().pop_first().filter(|_| !self.slow.is_empty()) {
             self.propose(leader, None, 100);
         }
     }
 
-    /// Repairs all links and disks.
+    /// Makes all slow links and disks fast again.
     pub(crate) fn speed_up(&mut self) {
         self.slow.clear();
         self.settle_queues();
@@ -104,7 +105,7 @@ impl Zab {
         keys.filter(|key| self.is_voter_in(&config, *key)).collect()
     }
 
-    /// Whether any voter is behind.
+    /// Whether any voter lags behind the leader.
     pub(crate) fn has_lag(&self) -> bool {
         !self.voters_behind(BEHIND_S).is_empty()
     }

@@ -29,7 +29,8 @@ impl Zab {
             if !self.admit(id) {
                 continue;
             }
-            // The election comes first, which is the worst case: a server may find its peers before the leader.
+            // Try an election before following a leader. This is the worst case: a server may reach its peers before the
+            // leader.
             if self.leader_of(id).is_none() {
                 self.elect(id);
             }
@@ -52,7 +53,8 @@ impl Zab {
         self.note_returns();
     }
 
-    /// A server without a leader learns the newest config of its peers. A fork that serves fences any server.
+    /// Lets a server without a leader adopt the newest config of its peers. A newer config from another side of a fork
+    /// restarts the server first, which fences it even if it is serving.
     fn learn_config(&mut self, id: u8) {
         let own = &self.servers[&id].disk.config;
         let is_news = |config: &Membership| {
@@ -96,7 +98,7 @@ impl Zab {
         self.block(id, None);
     }
 
-    /// Makes `id` the leader if a quorum of its committed and of its proposed config supports it.
+    /// Makes `id` the leader if a quorum supports it, in both its committed config and any proposed config.
     fn elect(&mut self, id: u8) {
         let candidate = &self.servers[&id];
         let disk = &candidate.disk;
@@ -121,7 +123,7 @@ impl Zab {
         }
     }
 
-    /// Gives `followers` the history of `leader`, which commits all of it.
+    /// Starts a new epoch: copies the log of `leader` to `followers`, which commits all its transactions.
     pub(super) fn begin_epoch(&mut self, leader: u8, followers: &BTreeSet<u8>) {
         self.server(leader).catch_up();
         let disk = &mut self.server(leader).disk;
@@ -144,7 +146,7 @@ impl Zab {
         self.drop_broken_links();
     }
 
-    /// Ends the links of stopped or partitioned servers, and the term of each leader without a quorum.
+    /// Disconnects stopped or partitioned servers from their leader, and deposes each leader that has lost its quorum.
     pub(super) fn drop_broken_links(&mut self) {
         for leader in self.leaders() {
             let (linked, cut): (BTreeSet<u8>, BTreeSet<u8>) = self
@@ -166,8 +168,8 @@ impl Zab {
         leader.is_some_and(|leader| self.propose(leader, None, self.reach_percent))
     }
 
-    /// Proposes a write, or a reconfiguration to `config`. A follower that it does not reach loses its link. Returns
-    /// whether the proposal was committed; otherwise the leader's term ends.
+    /// Proposes a write, or a reconfiguration to `config`. A follower that misses the proposal is disconnected. Returns
+    /// whether the proposal was committed; if not, the leader steps down.
     pub(super) fn propose(
         &mut self,
         leader: u8,

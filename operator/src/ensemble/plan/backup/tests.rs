@@ -46,7 +46,7 @@ fn failing_backup_keeps_the_ensemble_converged_but_shortens_the_requeue() {
     assert!(fails.requeue_after < well.requeue_after);
 }
 
-/// The first pod of an ensemble that begins with a backup, which is restored.
+/// Returns an observation in which the first voter has restored a backup and waits to be bootstrapped.
 fn restored(ensemble: &ValidatedEnsemble) -> Observed {
     let mut observed = healthy(ensemble, 1).leaderless();
     let first = observed.voter_mut(1);
@@ -70,7 +70,7 @@ fn first_voter_is_bootstrapped_only_with_a_restored_backup() {
     let mut empty = restored(&ensemble);
     empty.voter_mut(1).report.as_mut().unwrap().restored = None;
     assert_eq!(step(&ensemble, &empty), "");
-    // It has taken it, and looks for a leader.
+    // Once the voter has loaded the backup and is looking for a leader, it is not bootstrapped again.
     let mut taken = restored(&ensemble);
     let report = taken.voter_mut(1).report.as_mut().unwrap();
     (report.history, report.restored) = (History::Whole, None);

@@ -28,7 +28,7 @@ fn refuse(server: &mut ServerPod) {
     });
 }
 
-/// The voter `id` refuses the leader, server 1.
+/// Returns an observation in which the voter `id` refuses to follow the leader, server 1, because their histories conflict.
 fn in_conflict(ensemble: &ValidatedEnsemble, id: u8) -> Observed {
     let mut observed = healthy(ensemble, 1);
     refuse(observed.voter_mut(id));
@@ -173,7 +173,7 @@ fn scale_up_skips_a_server_with_a_history_conflict_and_adds_the_next() {
     check(&plan, PROGRESSING, "ScalingUp", "demo-voter-1 refuses");
 }
 
-/// Plans for three voters without a leader, of which `incomplete` have `history` and `absent` are down.
+/// Plans for three voters without a leader. The voters in `incomplete` report `history`, and those in `absent` are down.
 fn waiting(incomplete: &[u8], history: History, absent: &[u8]) -> Plan {
     let mut observed = without_data(incomplete);
     let ids = |ids: &[u8]| ids.iter().copied().map(i64::from).collect();

@@ -9,7 +9,7 @@ use crate::fixtures::{healthy, now, seconds_ago, valid};
 
 const LAST: u64 = 0x1_0000_0005;
 
-/// Observes voters that server 1 leads. `ages_ms` has the age of each one's oldest unlogged proposal.
+/// Returns an observation of voters led by server 1. `ages_ms` has the age of each voter's oldest unlogged proposal.
 fn with_ages(ages_ms: &[u64]) -> Observed {
     let mut observed = healthy(&valid(ages_ms.len().try_into().unwrap()), 1);
     let leader = observed.voter_mut(1).report.as_mut().unwrap();

@@ -51,7 +51,7 @@ struct World {
     /// The old pods by server id. The value is true while the pod is terminating.
     old: BTreeMap<u8, bool>,
     new: BTreeMap<u8, NewServer>,
-    /// Ids whose old server has stale data: a new server has voted under the id since the last barrier.
+    /// The ids whose old server has stale data, because a new server has voted under that id and has not released it.
     outdated: BTreeSet<u8>,
     leader: u8,
     is_finished: bool,
@@ -132,7 +132,7 @@ impl World {
         observed
     }
 
-    /// A look of the operator: the record is written, and the step is not taken yet.
+    /// Runs the planner and persists its migration record, but does not execute the planned step.
     fn look(&mut self) -> Plan {
         let plan = crate::ensemble::plan::plan(&self.ensemble, &self.observe(), now());
         self.spec().record.clone_from(&plan.migration);
@@ -177,7 +177,7 @@ impl World {
         }
     }
 
-    /// Kubernetes and the servers go on.
+    /// Advances the simulation: pods terminate and start, servers restart, and a leader is elected if necessary.
     fn pass(&mut self, dice: &mut SeededRng) {
         for (id, new) in &mut self.new {
             match (self.old.get(id), self.set.ids.contains(id)) {
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// Goes on without faults until the migration rests in this state; returns the steps.
+    /// Plans and executes steps without faults until the migration has converged in `state`. Returns the steps' descriptions.
     fn run_to(&mut self, state: MigrationState, dice: &mut SeededRng) -> Vec<String> {
         let mut steps = Vec::new();
         for _ in 0..500 {

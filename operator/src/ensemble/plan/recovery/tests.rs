@@ -21,7 +21,7 @@ fn planned(ensemble: &ValidatedEnsemble, observed: &Observed) -> Plan {
     crate::ensemble::plan::plan(ensemble, observed, now())
 }
 
-/// Why this request is refused, and that nothing comes of it.
+/// Asserts that the planner refuses the recovery `request` and leaves the membership unchanged. Returns the reason.
 #[track_caller]
 fn refused(request: &str, observed: &Observed) -> String {
     let ensemble = asking(request);
@@ -32,7 +32,7 @@ fn refused(request: &str, observed: &Observed) -> String {
     record.refused.expect("it is refused")
 }
 
-/// The ensemble after this plan was written down.
+/// Returns `ensemble` as the next reconcile sees it, after the membership and recovery record of `plan` were persisted.
 fn latched(ensemble: &ValidatedEnsemble, plan: &Plan) -> ValidatedEnsemble {
     ValidatedEnsemble {
         recorded_membership: Some(plan.members.clone()),
@@ -41,7 +41,7 @@ fn latched(ensemble: &ValidatedEnsemble, plan: &Plan) -> ValidatedEnsemble {
     }
 }
 
-/// Servers 1 and 3 have lost their volumes, 2 has data.
+/// Returns an observation in which servers 1 and 3 have lost their volumes, and only server 2 has data.
 fn lost() -> Observed {
     without_data(&[1, 3])
 }
@@ -96,7 +96,7 @@ fn recovery_source_becomes_the_only_voter_and_restarts_after_the_decision_is_per
         ("demo-voter-1", RestartReason::Recovering)
     );
 
-    // It leads, and nothing of it is done again.
+    // Once server 2 leads with the forced config, no recovery step is repeated.
     let mut recovered = lost();
     let voters = BTreeSet::from([2]);
     recovered
@@ -113,7 +113,7 @@ fn recovery_source_becomes_the_only_voter_and_restarts_after_the_decision_is_per
 fn server_still_serving_the_pre_recovery_membership_is_restarted() {
     let ensemble = asking(FROM_2);
     let ensemble = latched(&ensemble, &planned(&ensemble, &lost()));
-    // Both others were only cut off, although a person had given them up.
+    // The two abandoned voters were only partitioned, and still serve with the old membership.
     let plan = planned(&ensemble, &healthy(&ensemble, 1).silent(2));
     assert_eq!(plan.leader, None);
     let Some(Step::Restart {
@@ -133,7 +133,7 @@ fn recovery_is_refused_while_a_leader_exists_or_could_exist() {
     let three = valid(3);
     let said = refused(FROM_2, &healthy(&three, 1));
     assert!(said.contains("demo-voter-0 is the leader"), "{said}");
-    // Two are silent: they may have a leader of their own.
+    // Two voters do not answer, so they could have elected a leader between them.
     let silent = healthy(&three, 1).leaderless().silent(1).silent(3);
     let said = refused(FROM_2, &silent);
     assert!(
@@ -148,7 +148,7 @@ fn recovery_is_refused_while_a_leader_exists_or_could_exist() {
     let ensemble =
         asking("from=demo-voter-1 zxid=0x100000005 abandon=demo-voter-0,demo-voter-2 at=1");
     assert_eq!(planned(&ensemble, &silent).members.voters, [2].into());
-    // They all have data, and only look for a leader.
+    // All voters have their data and are only electing a leader, so no recovery is needed.
     let said = refused(FROM_2, &healthy(&three, 1).leaderless());
     assert!(said.contains("wait until they elect a leader"), "{said}");
     let mut follows = lost();
@@ -206,7 +206,7 @@ fn refused_recovery_request_is_not_reevaluated_until_it_changes() {
     let ensemble = asking(FROM_2);
     let healthy = healthy(&ensemble, 1);
     let refused = planned(&ensemble, &healthy);
-    // The same words do nothing when the quorum is lost later.
+    // A refused request stays refused, even if the quorum is lost later.
     let later = planned(&latched(&ensemble, &refused), &lost());
     assert_eq!(later.members.voters, [1, 2, 3].into());
     assert_eq!((later.step, &later.recovery), (None, &refused.recovery));

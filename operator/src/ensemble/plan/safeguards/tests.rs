@@ -15,7 +15,7 @@ use crate::ensemble::plan::tests::condition;
 use crate::ensemble::plan::{Plan, plan};
 use crate::fixtures::{healthy, now, seconds_ago, valid, voter};
 
-/// Three voters under the leader 1, whose ConfigMap and StatefulSet follow the plans.
+/// A fixture of three voters, led by server 1. Each plan is applied to its ConfigMap and StatefulSet.
 struct Bench {
     spec: ValidatedEnsemble,
     observed: Observed,
@@ -28,7 +28,7 @@ impl Bench {
         Self::with_hashes(spec, hashes)
     }
 
-    /// An ensemble whose pods share one `zoo.cfg`.
+    /// Returns an ensemble as an earlier release created it: all pods share one `zoo.cfg`.
     fn of_earlier_release() -> Self {
         let hash = build::settings_revision(&valid(3));
         Self::with_hashes(
@@ -126,7 +126,7 @@ impl Bench {
             references.into_iter().map(|r| (r, fault.clone())).collect();
     }
 
-    /// Asserts the reason of a true `Degraded`, and the status of `DisruptionSafe`.
+    /// Asserts that `Degraded` is true with `reason`, and that `DisruptionSafe` has the status `disruption_safe`.
     #[track_caller]
     fn check_degraded(&mut self, reason: &str, disruption_safe: ConditionStatus) {
         let plan = self.reconcile();
@@ -373,7 +373,7 @@ fn unknown_config_key_is_reported_with_a_suggestion_without_setting_degraded() {
     assert!(degraded.message.contains("maxClientCnxns"), "{degraded:?}");
 }
 
-/// Voter 3 crashes on a new template. Also returns the proven template.
+/// Returns an ensemble whose voter 3 crashes with a new pod template, and the last template that worked.
 fn on_trial() -> (Bench, PodTemplateSpec) {
     let mut bench = Bench::new(valid(3));
     let proven = bench.template();
@@ -440,7 +440,7 @@ fn disruption_safe_is_false_while_a_second_voter_could_get_an_untried_template()
     type Change = fn(Observed) -> Observed;
     let cases: [(bool, Change, &str); 5] = [
         (false, |o| o.missing(5), "NewSpecUntried"),
-        // The StatefulSet returns to the proven template as soon as the pod exists.
+        // The StatefulSet reverts to the last working template as soon as the trial pod exists.
         (false, |o| o.starting(5, 2), "OneVoterMayLeave"),
         (true, |o| o.starting(5, 2), "NewSpecUntried"),
         (true, |o| o, "OneVoterMayLeave"),

@@ -11,7 +11,7 @@ fn report(observed: &mut Observed, id: u8) -> &mut MemberReport {
     observed.voter_mut(id).report.as_mut().unwrap()
 }
 
-/// Five servers, of which three vote by the config that these have.
+/// Returns an observation of five servers, of which those in `informed` have the new config with only three voters.
 fn shrunk(informed: &[u8]) -> Observed {
     let mut observed = healthy(&valid(5), 1);
     for id in informed {
@@ -81,7 +81,7 @@ fn voter_is_removed_only_if_the_remaining_voters_form_a_quorum() {
         "2 voters to remove; only 1 of the 2 remaining voters follow the leader, and a quorum needs 2; \
          waiting for demo-voter-1"
     );
-    // Nobody is restarted who is about to go.
+    // An outdated voter that is about to be removed is not restarted first.
     assert_eq!(reported(rest().outdated(&[2])), goes);
 }
 

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_admin::status::RefusalPage;
 use quorate_crd::Operation;
 
-/// An ensemble whose servers are as they were before this setting was changed.
+/// Returns `ensemble` with the setting `key` changed, and an observation of servers that still have the old value.
 fn changed(ensemble: &ValidatedEnsemble, key: &str) -> (ValidatedEnsemble, Observed) {
     let observed = healthy(ensemble, 2);
     let mut ensemble = ensemble.clone();
@@ -24,7 +24,7 @@ fn settings_of(observed: &mut Observed, id: u8) -> &mut Option<SettingsPage> {
     &mut voter.report.as_mut().unwrap().settings
 }
 
-/// Status, reason and message of a condition.
+/// Returns the status, reason and message of the condition of type `kind`.
 fn said<'a>(plan: &'a Plan, kind: &str) -> (ConditionStatus, &'static str, &'a str) {
     let condition = plan.conditions.iter().find(|v| v.kind == kind).unwrap();
     (
@@ -56,7 +56,7 @@ fn reloadable_setting_is_awaited_on_every_server_without_a_restart() {
         ConditionStatus::False
     );
     assert_eq!(plan.operation.unwrap().kind, "ChangingSettings");
-    // Each that has taken them is waited for no more, and at the end it is as it was.
+    // The operator stops waiting for each server that reports the new settings, until the ensemble has converged again.
     let wanted = settings_revision(&ensemble);
     for id in [1, 2, 3] {
         settings_of(&mut observed, id)
@@ -155,13 +155,13 @@ fn servers_that_cannot_reload_a_setting_are_restarted() {
     let mut old = observed.clone();
     *settings_of(&mut old, 3) = None;
     assert!(rollout(&ensemble, &old));
-    // One that takes fewer keys says that this one waits.
+    // A server that cannot reload the changed key reports it as pending, which needs a rolling restart.
     let mut fewer = observed.clone();
     settings_of(&mut fewer, 1).as_mut().unwrap().pending = vec!["maxCnxns".to_owned()];
     assert!(rollout(&ensemble, &fewer));
     settings_of(&mut fewer, 1).as_mut().unwrap().pending = vec!["snapCount".to_owned()];
     assert!(!rollout(&ensemble, &fewer));
-    // Who says nothing, or is to be restarted anyway, does not matter.
+    // A server that does not answer, or is outdated and will restart anyway, does not trigger a rolling restart.
     assert!(!rollout(&ensemble, &observed.clone().silent(1)));
     let mut outdated = observed.outdated(&[1]);
     *settings_of(&mut outdated, 1) = None;
@@ -177,7 +177,8 @@ fn refused_settings_are_reported_and_block_restarts_of_healthy_servers() {
             error: "zoo.cfg:9: maxCnxns=x: not a whole number".to_owned(),
         });
     };
-    // The refusal of an earlier file holds nothing back, but the server could not restart until the new one arrives.
+    // A server's rejection of an earlier settings revision blocks nothing. But disruptions are unsafe, because that server
+    // could not restart until the new file arrives.
     refuses(&mut observed, "another");
     let plan = whole(&ensemble, &observed, now());
     assert_eq!(
@@ -217,10 +218,10 @@ fn refused_settings_are_reported_and_block_restarts_of_healthy_servers() {
         message,
         "2 voters to restart; waiting until no server refuses its settings"
     );
-    // One that does not run loses nothing.
+    // A crashing server is still restarted, because it is down anyway.
     let plan = whole(&ensemble, &outdated.crashing(3), now());
     assert!(plan.step.is_some());
-    // Taking it back heals.
+    // Reverting the setting makes the ensemble ready again.
     let plan = whole(&valid(3), &observed, now());
     assert_eq!(said(&plan, condition_type::READY).1, "Converged");
 }
@@ -269,7 +270,7 @@ fn pods_from_an_older_template_that_refuse_their_file_are_reported_and_restarted
     let plan = whole(&ensemble, &older, now());
     assert!(plan.step.is_some(), "{:?}", plan.conditions);
     assert_eq!(said(&plan, condition_type::DEGRADED).1, "SettingsRefused");
-    // One from the new template that refuses it stops everything.
+    // If a pod with the new template rejects the settings, the rollout stops.
     let mut newer = observed.outdated(&[1, 2]);
     refuses(&mut newer, 3);
     let plan = whole(&ensemble, &newer, now());
@@ -301,7 +302,7 @@ fn pod_template_of_an_older_operator_is_kept_on_upgrade_and_replaced_on_password
     assert_eq!(kept(&rotated, &observed), 0);
 }
 
-/// A newer operator mounts fewer fields of a Secret, and restarts nobody for it.
+/// A newer operator mounts fewer keys of the TLS Secret, but that difference alone must not restart any server.
 #[test]
 fn legacy_tls_templates_are_kept_until_a_restart_setting_changes() {
     let ensemble = ValidatedEnsemble {
@@ -331,8 +332,8 @@ fn legacy_tls_templates_are_kept_until_a_restart_setting_changes() {
     assert_eq!(config_hashes(&other, &observed).config_hashes.len(), 0);
 }
 
-/// Tainted nodes are no places for voters that must be spread: pods from before that stay until something else
-/// changes them.
+/// Newer templates exclude tainted nodes from the topology spread. Existing pods keep their template until another change
+/// replaces it.
 #[test]
 fn operator_upgrade_does_not_restart_voters_for_the_new_topology_spread_taint_policy() {
     let mut ensemble = valid(3);

@@ -1,5 +1,5 @@
-//! Tests of the planner with several sites in the simulated world (`world`): `rules`, `forks` and `leases` have one situation
-//! each, and `random` has seeded walks with faults, and mutants.
+//! Tests of the planner with several sites. `world` has the fixtures. `rules`, `forks` and `leases` test one situation at a
+//! time, and `random` runs seeded simulations with faults and injected bugs.
 
 mod forks;
 mod leases;

@@ -14,14 +14,14 @@ fn size(text: &str) -> Size {
     Size::parse(&Quantity(text.to_owned())).unwrap()
 }
 
-/// Three voters on 1Gi, whose volumes are to grow to 2Gi.
+/// Returns an ensemble of three voters whose spec raises the volume size from 1Gi to 2Gi.
 fn larger() -> ValidatedEnsemble {
     let mut ensemble = valid(3);
     ensemble.storage.size = size("2Gi");
     ensemble
 }
 
-/// The same as it was found, with 1Gi.
+/// Returns an observation of three healthy voters whose volumes still have 1Gi.
 fn before() -> Observed {
     healthy(&valid(3), 2)
 }
@@ -182,7 +182,7 @@ fn unused_and_already_larger_volumes_are_not_resized() {
         former,
         "recreating StatefulSet demo-voter with new volume claim templates; its pods keep running",
     );
-    // One that is used again, or was made in between, follows.
+    // A former voter's volume is expanded as soon as a pod uses it again.
     let again = |o: &mut Observed| {
         former(o);
         set(o).replicas = 4;
@@ -191,7 +191,7 @@ fn unused_and_already_larger_volumes_are_not_resized() {
         o.voters.insert(4, pod);
     };
     check("again", again, "growing the volume of demo-voter-3 to 2Gi");
-    // Larger than what is wanted, from an earlier ensemble.
+    // A volume that is larger than the spec asks for, such as one from an earlier ensemble, is left alone.
     let larger = |o: &mut Observed| {
         has(o, &[1, 2, 3]);
         set(o).claim_size = Some(size("2048Mi"));
@@ -271,7 +271,7 @@ fn pod_is_restarted_once_if_its_file_system_does_not_resize_online() {
         *o = o.clone().starting(3, 5);
     };
     check("another one is away", away, "demo-voter-2 does not answer");
-    // Its pod is an hour old: it was started after that.
+    // The pod is an hour old, so it has already restarted since the resize became pending. Another restart would not help.
     check("it was started since", pending(4000), waits);
     check("it was started in that second", pending(3600), waits);
     let behind = |o: &mut Observed| {
@@ -404,7 +404,7 @@ fn no_pod_is_restarted_while_the_stateful_set_is_being_recreated() {
         set(o).claim_size = Some(size("2Gi"));
     };
     assert_eq!(planned(lags).step, None);
-    // Five were wanted at first, and three are left: the others do not come back for it.
+    // The ensemble was scaled from five voters to three. The recreated StatefulSet must not bring back the other two.
     let mut shrunk = larger();
     shrunk.formation.voters = 5;
     shrunk.recorded_membership = Some(valid(3).initial_membership());

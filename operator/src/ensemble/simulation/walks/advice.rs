@@ -1,5 +1,5 @@
-//! Tests that the advice works. An administrator reads only the message of `Degraded`, and does what it says. The ensemble
-//! must become healthy, and the model checks that no acknowledged write is lost.
+//! Tests the remedies in status messages. A simulated administrator reads only the message of `Degraded`, and does what it
+//! says. The ensemble must become healthy, and the model checks that no acknowledged write is lost.
 
 use quorate_crd::RESTARTED_AT_ANNOTATION;
 use serde_json::{Value, json};
@@ -12,16 +12,16 @@ use crate::ensemble::model::settings::FATAL_SETTING;
 use crate::ensemble::model::store::{CLAIMS, text};
 use crate::ensemble::model::volumes::MISSING_CLASS;
 
-/// Maximum number of rounds within which the advice must lead to a healthy ensemble.
+/// Maximum number of rounds within which following the status messages must lead to a healthy ensemble.
 const ROUNDS_MAX: u32 = 120;
 
 /// Number of rounds for which the administrator waits before acting on a message.
 const PATIENCE: u32 = 3;
 
-/// Does what a message says. The second argument is the text that follows the phrase.
+/// Carries out an instruction from a `Degraded` message. The second argument is the text after the instruction's key phrase.
 type Remedy = fn(&mut Walk, &str);
 
-/// The phrases that the administrator understands.
+/// The key phrases that the simulated administrator recognizes in a `Degraded` message, each with its action.
 const REMEDIES: [(&str, Remedy); 11] = [
     ("kubectl delete pod ", delete_pod),
     ("kubectl delete pvc ", |walk, rest| {
@@ -82,7 +82,7 @@ fn class(name: &str) -> Value {
     json!({"voters": {"storage": {"storageClassName": name}}})
 }
 
-/// Follows the first instruction of each message that persists. Returns the reasons on which the administrator acted.
+/// Follows the first instruction in each `Degraded` message that persists. Returns the reasons of the messages acted on.
 #[track_caller]
 fn follow_advice(walk: &mut Walk) -> Vec<String> {
     let (mut reasons, mut last, mut unchanged) = (Vec::new(), Value::Null, 0);
@@ -121,7 +121,7 @@ fn running(replicas: i32) -> Walk {
     walk
 }
 
-/// Takes the node of voter 2 away for good, with its local volume, and evicts the pod as Kubernetes does.
+/// Permanently removes the node of voter 2 with its local volume, and evicts the pod as Kubernetes does.
 fn lose_node(walk: &mut Walk) {
     walk.world.with(|cluster, zab| {
         cluster.fail_node(zab, 2);

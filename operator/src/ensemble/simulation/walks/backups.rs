@@ -1,4 +1,4 @@
-//! Walks of an ensemble whose backup pod is sometimes absent. `model/backup.rs` checks `BackupHealthy` after each reconcile.
+//! Random walks in which the backup pod is sometimes down. `model/backup.rs` checks `BackupHealthy` after each reconcile.
 
 use serde_json::json;
 
@@ -15,7 +15,7 @@ const ALL: &[Action] = &[
     wait_long,
 ];
 
-/// The agent reports no gaps.
+/// An injected bug: the backup agent does not report gaps in the backup.
 #[derive(Clone, Copy, Debug)]
 struct HidesGaps;
 

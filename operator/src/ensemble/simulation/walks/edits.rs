@@ -1,4 +1,4 @@
-//! Ordinary changes of the spec.
+//! The ordinary spec changes that a random walk can make.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ pub(super) const ALL: &[Action] = &[
 const ZONES: [&str; 3] = ["a", "b", "c"];
 
 pub(super) fn scale_voters(walk: &mut Walk) {
-    // A recreated `ZkEnsemble` could take the new number for that of the old servers.
+    // Do not scale during a migration: a recreated `ZkEnsemble` could mistake the new count for the number of old servers.
     if !walk.is_migrating() {
         let replicas = walk.pick([1, 1, 3, 3, 5, 5, 7]);
         walk.edit(&json!({"voters": {"replicas": replicas}}));
@@ -34,7 +34,7 @@ pub(super) fn scale_observers(walk: &mut Walk) {
     walk.edit(&json!({"observers": {"replicas": replicas, "zones": zones}}));
 }
 
-/// Asks for another image, whose servers may exit or never become ready.
+/// Changes the spec to another image, whose servers may exit or never become ready.
 fn change_image(walk: &mut Walk) {
     walk.site().template += 1;
     let image = walk.site().image();
@@ -60,7 +60,7 @@ fn toggle_stop(walk: &mut Walk) {
     walk.edit(&json!({"stopped": stopped}));
 }
 
-/// Asks for another StorageClass, usually with the replacement of the volumes.
+/// Changes the spec to another StorageClass, and usually allows the operator to replace the volumes.
 fn change_class(walk: &mut Walk) {
     let storage = json!({"storageClassName": walk.pick(["fast", "standard"])});
     let volumes = json!({"whenClassChanged": walk.pick(["Delete", "Delete", "Retain"])});

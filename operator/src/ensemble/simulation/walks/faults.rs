@@ -32,7 +32,7 @@ fn depose_operator(walk: &mut Walk) {
     walk.site().depose_operator();
 }
 
-/// Picks a pod, and returns its name and the key of its server.
+/// Picks a random pod, and returns its name and the key of its server in `Zab::servers`.
 fn any_pod(walk: &mut Walk) -> Option<(String, u8)> {
     let pods = walk.world.cluster().pods.clone();
     walk.pick(pods).map(|(name, pod)| (name, pod.server_id))
@@ -64,7 +64,7 @@ fn toggle_node(walk: &mut Walk) {
     }
 }
 
-/// Gives a voter a slow link or a slow disk, or repairs all of them.
+/// Gives a voter a slow link or a slow disk, or else makes all servers fast again.
 fn toggle_slowness(walk: &mut Walk) {
     let (id, slowness) = (
         walk.pick(1..=5),
@@ -81,7 +81,7 @@ fn toggle_slowness(walk: &mut Walk) {
     });
 }
 
-/// Brings back all zones of observers, and may take down one.
+/// Restores the nodes of all observers, and may then take down the observers of one zone.
 fn toggle_zone(walk: &mut Walk) {
     let first = walk.pick([32, 64, 96]).filter(|_| walk.chance(50));
     walk.world.record(format!(
@@ -103,7 +103,7 @@ fn lose_volume(walk: &mut Walk) {
     }
 }
 
-/// Destroys so many volumes at once that the other voters are no quorum.
+/// Destroys so many volumes at once that the voters with data no longer form a quorum.
 fn lose_quorum(walk: &mut Walk) {
     let mut left = walk.world.voters();
     if left.len() < 3 || !walk.is_formed() || !walk.world.zab().voters_agree() {
@@ -118,7 +118,8 @@ fn lose_quorum(walk: &mut Walk) {
         .record(format!("only {left:?} keep their volumes"));
 }
 
-/// Puts the last snapshots on the unused volumes of former voters, which may become voters again. Then takes new ones.
+/// Rolls the unused volumes of former voters back to their last snapshots, so that a scale-up meets stale data. Then takes new
+/// snapshots.
 pub(super) fn swap_former_volumes(walk: &mut Walk) {
     walk.world.with(|cluster, zab| {
         for (id, snapshot) in walk.snapshots.range(..=VOTER_ID_MAX) {

@@ -1,4 +1,4 @@
-//! Directed walks with a lagging voter, and with a rollout that waits.
+//! Scripted simulations with a lagging voter, and with a rollout that has to wait.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The careless administrator, who deletes, orphans, scales and edits any object at any time.
+//! The actions of a careless administrator, who deletes, orphans, scales and edits any object at any time.
 
 use std::collections::BTreeSet;
 
@@ -175,7 +175,8 @@ fn erase_metadata(walk: &mut Walk) {
         .pick(["labels", "annotations", "ownerReferences"])
         .unwrap();
     match (resource.as_str(), field) {
-        // The model's StatefulSets do not release pods.
+        // Keep the labels of pods: the simulated StatefulSet controller does not release a pod that stops matching its
+        // selector.
         ("pods", "labels") => return,
         (CLAIMS, "annotations") => walk.dead_ends.push("VolumesUnclear"),
         (_, "labels") => walk.dead_ends.push("NameTaken"),
@@ -184,7 +185,7 @@ fn erase_metadata(walk: &mut Walk) {
     patch(walk, &resource, &name, &json!({"metadata": {field: null}}));
 }
 
-/// Sets a key to a good, a malformed or a fatal value, or reverts all settings.
+/// Sets a `zoo.cfg` key to a valid value, a malformed value or a value that crashes servers, or else reverts all settings.
 fn change_setting(walk: &mut Walk) {
     let key = walk.pick(NUMERIC_KEYS).unwrap();
     let good = if key == "maxSessionTimeout" {
@@ -231,7 +232,7 @@ fn set_quota(walk: &mut Walk) {
     walk.world.cluster().set_quota(limits);
 }
 
-/// Asks for huge volumes, or corrects that.
+/// Sets the volume size to a huge value, as a typo would, or corrects such a size.
 fn mistype_size(walk: &mut Walk) {
     let size = walk.pick(["2048Gi", "2Gi"]);
     walk.edit(&json!({"voters": {"storage": {"size": size}}}));

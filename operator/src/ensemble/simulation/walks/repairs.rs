@@ -1,4 +1,5 @@
-//! The end of a walk: the user takes back the mistakes, follows the remedies that the status names, and waits.
+//! The final phase of a random walk: the user undoes the mistakes, applies the remedies that the status names, and waits for
+//! convergence.
 
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request, abandoned_at};
 use quorate_crd::{CLONE_ANNOTATION, RESTARTED_AT_ANNOTATION};
@@ -20,8 +21,8 @@ const ROUNDS_MAX: u32 = 100;
 /// Number of rounds without any action of the operator after which the user gives up.
 const PATIENCE: u32 = 12;
 
-/// Asks to continue from the voter with the newest history, and abandons only voters that have no data,
-/// and servers without a vote that have more.
+/// Requests a forced recovery from the voter with the newest history. Abandons only unreachable voters that have no data, and
+/// non-voting servers whose history is newer.
 pub(super) fn request_recovery(walk: &mut Walk) {
     let request = walk.world.with(|cluster, zab| {
         let with_data = zab.voters_with_data();
@@ -68,8 +69,8 @@ fn identify_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Handles the volumes of an earlier ensemble that no operator has annotated: deletes those without data of their own,
-/// and continues with the id of the others.
+/// Repairs servers that exit because their unannotated volume belongs to an earlier ensemble. Deletes the volume if it has no
+/// unique data, and otherwise continues with the ensemble id on that volume.
 fn resolve_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     for (name, pod) in cluster.pods.clone() {
         if !matches!(&pod.container, Container::Exited(why) if why.contains("belongs to ensemble"))
@@ -100,7 +101,7 @@ fn resolve_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Deletes the empty volumes that keep an ensemble from starting with its backup.
+/// Deletes the empty volumes that block the bootstrap of an ensemble from its backup.
 fn clear_way_for_backup(cluster: &mut Cluster, zab: &mut Zab) {
     let message = text(cluster.condition("Ready"), "/message");
     if message.contains("delete these claims to begin with the backup") && !zab.is_founded {
@@ -143,14 +144,15 @@ fn delete_named_pods(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Whether no quorum has data or can start, and the user has deleted the claim of the voter from which a recovery would continue.
+/// Whether recovery is impossible: too few voters have data and can start, and the user has deleted the claim of the voter
+/// with the newest history.
 fn is_survivor_deleted(cluster: &mut Cluster, zab: &mut Zab) -> bool {
     let with_data = zab.voters_with_data();
     let survivor = with_data
         .iter()
         .max_by_key(|id| zab.servers[id].disk.history());
     let claim = survivor.and_then(|id| cluster.store.object(CLAIMS, &cluster.claim_of(*id)));
-    // A pod with a broken image could start only after its deletion, which would take the deleted claim with it.
+    // A pod with a broken image must be recreated in order to start, which would complete the deletion of its claim.
     let is_stuck = |id: &u8| {
         let claim = cluster.store.object(CLAIMS, &cluster.claim_of(*id));
         let is_broken = |pod: &Pod| cluster.broken_images.contains(&pod.image);
@@ -198,9 +200,9 @@ impl Walk {
         text(self.world.cluster().condition("Degraded"), "/reason").to_owned()
     }
 
-    /// Takes the steps that only a person may take.
+    /// Applies the manual remedies that the operator never takes by itself.
     fn follow_remedies(&mut self, is_stalled: bool) {
-        // An object whose deletion was in progress can be created only now.
+        // Recreate the user's objects in each round, because an earlier deletion may only just have completed.
         self.world.cluster().provide_secrets();
         self.site().apply();
         if self.is_formed()
@@ -245,7 +247,7 @@ impl Walk {
         }
     }
 
-    /// Whether the user has destroyed the data or the evidence without which no operator could continue.
+    /// Whether the user has destroyed data or records without which no operator could repair the ensemble.
     fn is_beyond_repair(&self) -> bool {
         let (is_forced, is_founded) = self.world.with(|_, zab| (zab.is_forced, zab.is_founded));
         is_forced
@@ -261,7 +263,7 @@ impl Walk {
         for _ in 0..ROUNDS_MAX {
             let changes = self.world.cluster().checks.changes_by_operators;
             self.follow_remedies(idle_rounds == 3);
-            // Time passes faster while the operator waits for a timeout.
+            // Advance the clock faster while the operator is idle, because it may be waiting for a timeout.
             self.world.wait(i64::from(idle_rounds) * 10);
             self.round();
             let has_acted = self.world.cluster().checks.changes_by_operators != changes;
@@ -284,7 +286,7 @@ impl Walk {
         ))
     }
 
-    /// Checks that the old servers of a migration are denied admission, and that their names lead to the new ones.
+    /// Checks that the old servers of a migration are denied admission, and that their DNS names route to the new servers.
     fn check_end_state(&self) -> Result<(), String> {
         if !self.has_migration() || self.original.is_some() {
             return Ok(());

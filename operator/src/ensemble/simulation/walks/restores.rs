@@ -26,7 +26,7 @@ pub(super) struct Backup {
 }
 
 impl Walk {
-    /// Returns the last backup. If there is none, makes one for the next call.
+    /// Returns the last backup of the namespace. If none exists, returns `None` and takes one for the next call.
     fn take_backup(&mut self) -> Option<Backup> {
         let backup = self.backup.take();
         if backup.is_none() {
@@ -37,7 +37,7 @@ impl Walk {
 
     pub(super) fn back_up(&mut self) {
         let mut objects = self.world.cluster().store.everything();
-        // A backup without some of the volumes is a loss of volumes, which other actions cover.
+        // Skip a backup that would lack some volumes. Restoring it would be a volume loss, which other actions cover.
         let is_doomed = objects.iter().any(|(resource, object)| {
             [CLAIMS, "zkensembles"].contains(&resource.as_str()) && object.is_terminating()
         });
@@ -61,7 +61,7 @@ impl Walk {
         });
     }
 
-    /// Creates the missing objects of the types that `includes` accepts. Kubernetes keeps working meanwhile.
+    /// Recreates the missing objects from `backup`, for the resource types that `includes` accepts. Controllers run meanwhile.
     fn restore(&mut self, backup: &Backup, includes: impl Fn(&str) -> bool) {
         for (resource, object) in backup
             .objects
@@ -91,7 +91,7 @@ impl Walk {
         }
     }
 
-    /// Empties the namespace, and puts the snapshots on the disks.
+    /// Empties the namespace, and restores the servers' disks from the volume snapshots in `backup`.
     fn roll_back(&mut self, backup: &Backup) {
         self.world.resume_deposed(0);
         self.site().kill_operator();
@@ -104,7 +104,7 @@ impl Walk {
     }
 }
 
-/// Restores the objects that are missing now, without volumes and pods.
+/// Restores the missing objects from the last backup, except for claims and pods.
 fn restore_missing(walk: &mut Walk) {
     if let Some(backup) = walk.take_backup() {
         walk.world.record("the missing objects are restored");
@@ -120,7 +120,8 @@ fn restore_namespace(walk: &mut Walk) {
     }
 }
 
-/// Restores everything or only the claims into another namespace, or the claims under another name.
+/// Clones the ensemble from a backup: restores all objects or only the claims into another namespace, or the claims under
+/// another name.
 fn copy(walk: &mut Walk) {
     let is_original = walk
         .world

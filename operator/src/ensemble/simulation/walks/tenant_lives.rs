@@ -1,6 +1,6 @@
-//! Walks through the life of one root, whose `ZkTenant` is rotated, rolled back, pruned, cloned, restored and moved.
-//! After each step, the running application can log in and has its data, and no revoked password works. After each
-//! reconcile, the conditions are true.
+//! Random walks through the lifecycle of one tenant: its password is rotated, and its `ZkTenant` is rolled back, pruned,
+//! cloned, restored and moved. After each step, the running application must be able to log in and find its data, and no
+//! revoked password may work. After each reconcile, the conditions must be accurate.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -23,7 +23,7 @@ use crate::members::digest_identity;
 
 const ROOT: &str = "/solr";
 
-/// The ACLs of the data have this user name, so it never changes.
+/// The tenant's user name. It never changes, because the ACLs of the tenant's znodes contain it.
 const USER: &str = "zktenant.default.solr";
 
 const STEPS: [fn(&mut Life); 13] = [
@@ -47,9 +47,9 @@ struct Life {
     name: String,
     /// The values of `spec.login` so far. The last one is current.
     revisions: Vec<Value>,
-    /// The password of the running application.
+    /// The password that the running application uses.
     running: String,
-    /// The passwords that were published since the last revocation.
+    /// The passwords that the tenant's Secret has contained since the last revocation.
     published: Vec<String>,
     revoked: Vec<String>,
     backups: Vec<MemoryTree>,
@@ -137,7 +137,7 @@ impl Life {
         self.running = self.secret("password");
     }
 
-    /// An application may miss three rotations.
+    /// Restarts the application with the current password before it would miss more than three rotations.
     fn restart_if_due(&mut self) {
         if !self
             .published
@@ -179,7 +179,7 @@ impl Life {
         }
     }
 
-    /// Changes the provided Secret, and nothing in the spec.
+    /// Changes the password in the user-provided Secret, without changing the spec.
     fn replace_provided_password(&mut self) {
         let Some(name) = self.login()["passwordSecretName"]
             .as_str()
@@ -193,7 +193,7 @@ impl Life {
         self.settle();
     }
 
-    /// Records that only the published password may work from now on.
+    /// Records that only the password in the tenant's Secret may work from now on.
     fn expect_revocation(&mut self) {
         self.restart_application();
         let earlier = std::mem::replace(&mut self.published, vec![self.running.clone()]);
@@ -245,7 +245,7 @@ impl Life {
         self.create();
     }
 
-    /// Leaves the data as a copy of its volumes would have it: without the objects of the original's cluster.
+    /// Removes the `ZkTenant` and its Secrets but keeps the znodes, as if the volumes had been copied to another cluster.
     fn leave_objects_behind(&mut self) {
         let mut cluster = self.walk.world.cluster();
         cluster.store.remove(TENANTS, &self.name);
@@ -280,7 +280,8 @@ impl Life {
         self.settle();
     }
 
-    /// Before the restore, nobody, the operator or another application creates the root again.
+    /// Deletes the tenant's root and restores it from a backup. In between, the operator or another application may recreate
+    /// it.
     fn delete_and_restore_root(&mut self) {
         let claim = (format!("{NAMESPACE}/{}", self.name), ROOT.to_owned());
         self.walk.world.zab().tenants.delete_root(&claim);
@@ -309,7 +310,7 @@ impl Life {
 
     fn move_to_another_site(&mut self) {
         self.enter_new_site();
-        // The world has one ensemble, so the status names another instead of the spec.
+        // Simulate a move from another ensemble by editing the status, because the simulation has only one ensemble.
         let status = json!({"status": {"provisionedIn": {"name": "old"}}});
         mistakes::patch(&self.walk, TENANTS, &self.name, &status);
         self.settle();

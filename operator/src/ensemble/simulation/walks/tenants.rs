@@ -1,5 +1,5 @@
-//! Walks with tenants, beside the faults and the careless administrator of the other walks. A reconcile of a tenant may
-//! pause before any call and continue much later, beside newer ones. `model/tenants.rs` has the invariants.
+//! Random walks that add tenants to the faults and mistakes of the other walks. A tenant's reconcile may pause before any
+//! call, and resume much later, concurrently with newer reconciles. `model/tenants.rs` has the invariants.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -201,7 +201,8 @@ fn remove_finalizer(walk: &mut Walk) {
 }
 
 impl Walk {
-    /// Runs a reconcile of a tenant until `pause`. If it ends with a server's reply, compares the conditions with the truth.
+    /// Runs a tenant's reconcile until `pause`. If it ends with a server's reply, checks the conditions against the actual
+    /// tree.
     pub(super) fn observe_tenant(&mut self, namespace: &str, name: &str, pause: Pause) {
         let before = self.world.zab().tenants.final_replies;
         let has_ended = self.world.advance_tenant(namespace, name, pause);
@@ -215,7 +216,8 @@ impl Walk {
         });
     }
 
-    /// Runs a reconcile of `tenant` until `pause`. If it lets the tenant go, the login must be gone, unless the ensemble is.
+    /// Runs a reconcile of `tenant` until `pause`. If that completes the tenant's deletion while the ensemble exists, checks
+    /// that the tenant's login is gone too.
     fn reconcile_tenant(&mut self, tenant: &Object, pause: Pause) {
         self.world
             .with(|cluster, zab| zab.tenants.note_consent(cluster));
@@ -264,7 +266,7 @@ impl Walk {
         }
     }
 
-    /// Checks that a tenant is ready with its Secret, or says what a person has to do.
+    /// Checks that a tenant is ready and has its Secret, or that its status names a manual remedy.
     fn check_tenant(&self, tenant: &Object) -> Result<(), String> {
         let (name, ready) = (tenant.name(), &tenant["status"]["conditions"][0]);
         let secret = self

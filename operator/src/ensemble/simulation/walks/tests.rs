@@ -1,4 +1,4 @@
-//! The random walks, the bugs that they must find, and directed walks through situations that are rare at random.
+//! Runs the random walks, checks that they detect each injected bug, and scripts situations that rarely occur at random.
 
 use serde_json::json;
 
@@ -25,7 +25,8 @@ fn random_walks_through_a_migration_lose_no_data_and_converge() {
     check_walks(30, |seed| walk(Migration, seed, None));
 }
 
-/// Each case has a mutant, the theme of its walks, its symptom, and the seed that last caught it.
+/// Checks that the walks detect each injected bug. A case has the bug, the walks' theme, the expected failure text, and the
+/// seed that last detected the bug.
 #[track_caller]
 fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
     for (mutant, theme, symptom, hint) in cases {
@@ -148,8 +149,8 @@ pub(super) fn converged(seed: u64, mutant: Option<Mutant>) -> Walk {
     walk
 }
 
-/// Scales from three voters to one, restores the earlier volumes of the other two, and scales up again. By their own
-/// config, the two are a quorum.
+/// Scales from three voters to one, restores earlier volumes of the other two, and scales up again. According to their stale
+/// config, those two form a quorum.
 fn return_with_stale_volumes(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut walk = converged(seed, mutant);
     for replicas in [1, 3] {

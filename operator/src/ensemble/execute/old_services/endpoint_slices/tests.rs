@@ -48,7 +48,7 @@ fn services() -> Vec<Service> {
     ]
 }
 
-/// Each slice as its Service, its ports and its endpoints.
+/// Formats each EndpointSlice as one line with its Service, its ports and its endpoints.
 fn shown(slices: &[EndpointSlice]) -> Vec<String> {
     let of = |slice: &EndpointSlice| {
         let ports = slice.ports.iter().flatten();
@@ -87,7 +87,7 @@ fn endpoint_slices_route_to_a_new_server_once_its_old_pod_is_gone() {
     ];
     assert_eq!(shown(&slices), expected);
 
-    // The old StatefulSet is deleted, and with it what the names of ports mean.
+    // The slices stay the same after the deletion of the old StatefulSet, whose pod template defined the named ports.
     observed.old.services = old_services(&ensemble, spec, None, &services(), &slices);
     assert_eq!(
         endpoint_slices(&ensemble, &observed, Some(&record), &[]),

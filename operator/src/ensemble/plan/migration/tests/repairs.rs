@@ -6,14 +6,15 @@ use crate::ensemble::plan::START_GRACE_S;
 
 const ALL: &[u8] = &[1, 2, 3];
 
-/// Makes voters overdue and unreachable. The leader still counts them as in sync.
+/// Makes the voters `ids` unreachable, and unready for longer than the start grace period. The leader still counts them as in
+/// sync.
 fn mute(observed: Observed, ids: &[u8]) -> Observed {
     ids.iter().fold(observed, |o, id| {
         o.silent(*id).unready(*id, START_GRACE_S + 1)
     })
 }
 
-/// Makes a voter overdue. It answers, but finds no leader.
+/// Makes the voter `id` unready for longer than the start grace period. It answers the operator, but finds no leader.
 fn looking(mut observed: Observed, id: u8) -> Observed {
     let report = observed.voter_mut(id).report.as_mut().unwrap();
     (report.serving, report.leader, report.role) = (false, None, Role::Looking);
@@ -21,7 +22,7 @@ fn looking(mut observed: Observed, id: u8) -> Observed {
     observed.unready(id, START_GRACE_S + 1)
 }
 
-/// Returns the id of the voter that is restarted. The leader is 2, which is an old server unless its vote has moved.
+/// Returns the id of the voter that the planner restarts. Server 2 leads, and is an old server unless it is in `moved_ids`.
 fn restarted(moved_ids: &[u8], change: impl Fn(Observed) -> Observed) -> Option<u8> {
     let step = planned(&moved(moved_ids, MigrationStage::Switch), change).step?;
     let Step::Restart { server_id, .. } = step else {
@@ -82,7 +83,7 @@ fn voters_are_restarted_until_the_updated_ones_can_elect_a_leader() {
         restarted(ALL, |o| looking(mute(o, &[2, 3]), 1).outdated(&[2, 3])),
         Some(3)
     );
-    // The updated voters may need the last one as a witness, and there is no quorum that its restart could end.
+    // The last outdated voter is restarted too: the updated voters may need it to elect a leader, and no quorum is at risk.
     assert_eq!(
         restarted(ALL, |o| looking(looking(mute(o, &[3]), 1), 2)
             .outdated(&[3])),

@@ -17,7 +17,7 @@ const ALL: &[u8] = &[1, 2, 3];
 
 type Change = fn(Observed) -> Observed;
 
-/// Three voters, led by 2, of which these have moved; the operator has looked once.
+/// Returns a migration of three voters, led by server 2, in which the votes `ids` have moved and the planner has run once.
 pub(super) fn moved(ids: &[u8], stage: MigrationStage) -> World {
     let mut world = World::new(3, 2);
     for id in ids {
@@ -67,16 +67,16 @@ fn outdated_server_restarts_during_a_migration_only_if_the_quorum_is_safe() {
         ),
         (ALL, |o| o.outdated(&[2, 3]), Some("3 OutdatedFollower")),
         (ALL, |o| o.outdated(&[2]), Some("2 OutdatedLeader")),
-        // A voter that is silent may take part all the same.
+        // A voter that does not answer the operator may still be part of the quorum, so no voter is restarted.
         (ALL, |o| o.outdated(ALL).silent(3), None),
         (
             ALL,
             |o| o.outdated(ALL).crashing(3),
             Some("3 OutdatedAndAbsent"),
         ),
-        // The new template may be the cause of the other crash.
+        // No restart: the new template may be the reason why the updated voter 1 crashes.
         (ALL, |o| o.outdated(&[3]).crashing(3).crashing(1), None),
-        // A failing sidecar does not show that the server has left its old leader.
+        // A failing sidecar is no evidence that the server has stopped following its leader.
         (
             &[3],
             |o| {
@@ -158,7 +158,7 @@ fn degraded_is_set_only_for_a_blocked_migration_or_a_crashing_or_overdue_server(
         (&[], Follow, without_old_set, "AsExpected"),
         (&[], Switch, without_old_set, "MigrationBlocked"),
         (&[3], Switch, without_old_set, "MigrationBlocked"),
-        // The old StatefulSet is needed for the way back only.
+        // Once all votes have moved, the old StatefulSet is needed only for a rollback.
         (ALL, Switch, without_old_set, "AsExpected"),
         (ALL, Follow, without_old_set, "MigrationBlocked"),
         (&[], Follow, |o| o.crashing(1), "VoterCrashing"),

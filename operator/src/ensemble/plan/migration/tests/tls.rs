@@ -17,7 +17,7 @@ fn world(moved_ids: &[u8], old_port: u16, client: ClientTlsMode, peer: PeerTlsMo
     world
 }
 
-/// With a certificate for these names, and old Services that lead to this port of the new servers.
+/// Returns the migration's blockers, given a certificate for `names` and old Services that route to `port` on the new servers.
 fn blockers(world: &World, names: &[&str], port: i32) -> Vec<String> {
     let service = |name: &str| OldService {
         name: name.to_owned(),

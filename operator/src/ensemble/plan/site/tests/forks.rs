@@ -16,7 +16,7 @@ use crate::members::ConfigVersion;
 
 type Fault = fn(&mut Harness);
 
-/// Asks for the promotion of the second site from `from`, and returns the refusal.
+/// Requests a forced promotion of the second site, continuing from the pod `from`. Returns the reason if it is refused.
 fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
     let zxid = world.zab().report(9).unwrap().zxid_logged;
     let request = format!(
@@ -27,7 +27,7 @@ fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
     world.reconcile(1).unwrap().recovery.unwrap().refused
 }
 
-/// Cuts off the second site and promotes it, abandoning `abandon`.
+/// Partitions the second site from the others, and promotes it by force. `abandon` is the request's `abandon=` argument.
 fn promote_apart(world: &mut Harness, abandon: &str) {
     world.zab().isolate(1);
     world.sites[1].spec().role = Voter;
@@ -35,7 +35,7 @@ fn promote_apart(world: &mut Harness, abandon: &str) {
     world.rounds(20);
 }
 
-/// Returns a primary whose standby was promoted, and has been created again on its volumes with `role`.
+/// Returns two sites after a failover drill: the standby was promoted by force, and then recreated on its volumes with `role`.
 fn after_drill(role: quorate_crd::SiteRole) -> Harness {
     let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
     promote_apart(&mut world, "abandon=server.1");
@@ -154,7 +154,7 @@ fn promoted_cluster_that_stepped_down_for_the_old_primary_restarts_no_pod_until_
     check(&world.look(1), READY, "True Converged", "");
 }
 
-/// Gives the surveyed server 9 a forced config in which it is the only voter.
+/// Edits the observation so that server 9 of another site reports a forced config in which it is the only voter.
 fn force_9(observed: &mut Observed, serving: bool) {
     let report = observed
         .site

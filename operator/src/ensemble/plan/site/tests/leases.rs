@@ -1,4 +1,4 @@
-//! Tests of the lease, with operators that are paused or crash at a chosen call.
+//! Tests of the lease that lets one site at a time disrupt the ensemble, with operators that pause or crash at a chosen call.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_admin::site::{Lease, LeasedStep};
@@ -14,7 +14,7 @@ use crate::ensemble::simulation::harness::Harness;
 use crate::fixtures::volume;
 use crate::quantity::Size;
 
-/// Three sites with `replicas` voters each, of which those in `outdated` have a new template.
+/// Returns three sites with `replicas` voters each. The sites whose indexes are in `outdated` need a rolling restart.
 fn stretched(replicas: i32, outdated: &[usize]) -> Harness {
     let mut world = Harness::founded(&[(Voter, replicas); 3]);
     for index in outdated {
@@ -42,7 +42,7 @@ fn terminating(world: &Harness) -> Vec<u8> {
     ids
 }
 
-/// Lets the site's operator acquire the lease and crash before its step.
+/// Lets a site's operator acquire the lease that the sites share, and crash before it executes its step.
 fn crash_with_lease(world: &mut Harness, index: usize) {
     world.run_until(index, STEP);
     world.sites[index].kill_operator();

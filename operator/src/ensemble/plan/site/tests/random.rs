@@ -33,12 +33,12 @@ const DYNAMIC: Kind = Kind::Apache {
     shows_config: true,
 };
 
-/// The events that a run has in addition to the common ones.
+/// The kind of events that a random run injects in addition to the common faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
     /// Sites change their advertised hosts.
     Hosts,
-    /// The ensemble starts on static Apache servers, whose role the first site changes.
+    /// The ensemble starts on Apache servers, some without dynamic reconfiguration. The first site changes their role.
     Apache,
     /// Sites are lost, and then recreated or removed.
     Losses,
@@ -87,7 +87,8 @@ fn create(seed: u64, theme: Theme) -> Harness {
     world
 }
 
-/// Lets a site's operator make some calls. `had_leader` says for each site whether its reconcile can have seen a leader.
+/// Runs a site's reconcile up to a random pause, and checks that it plans no voluntary disruption without a quorum.
+/// `had_leader` tracks for each site whether a leader existed during its current reconcile.
 fn advance(world: &mut Harness, index: usize, had_leader: &mut [bool]) {
     had_leader[index] &= world.sites[index].is_reconciling();
     had_leader[index] |= !world.zab().leaders().is_empty();
@@ -104,7 +105,7 @@ fn advance(world: &mut Harness, index: usize, had_leader: &mut [bool]) {
     }
 }
 
-/// Whether `step` disrupts the ensemble although it repairs nothing.
+/// Whether `step` is a voluntary disruption, as opposed to a repair.
 fn is_voluntary(step: &Step, Planned { plan, observed, .. }: &Planned) -> bool {
     let Step::Restart {
         server_id, reason, ..
@@ -196,7 +197,7 @@ fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
     match theme {
         Theme::Hosts if world.dice.percent(30) => {
             let site = &mut world.sites[index];
-            // A site that changes its hosts before it has joined may take its own servers for another site's.
+            // Change hosts only after the site has joined. Before that, it could mistake its own servers for another site's.
             if site.ensemble().formation.complete {
                 site.template += 1;
                 site.spec().host = Some(format!("{index}-{}-{{id}}.example", site.template));
@@ -267,8 +268,8 @@ fn promote(world: &mut Harness) {
     world.sites[1].spec().role = SiteRole::Voter;
 }
 
-/// Follows the remedies for the states after a fork. If the old side serves, the user keeps it and rebuilds every site
-/// of the promoted one.
+/// Applies the documented remedies after a forced promotion has forked the history. If the original ensemble still serves, the
+/// user keeps it and rebuilds every site of the promoted branch.
 fn resolve_fork(world: &mut Harness, roles: &mut [SiteRole]) {
     let has = |reason| world.sites.iter().any(|s| s.degraded_reason() == reason);
     let (has_conflict, has_yielded) = (has("HistoryConflict"), has("Yielded"));
@@ -345,7 +346,7 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs one seed. The error has the event log and the violation.
+/// Runs the simulation for one seed. An error contains the event log and the violated invariant.
 fn run(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let themes = [Theme::Hosts, Theme::Apache, Theme::Losses, Theme::Promotion];
     let theme = themes[usize::try_from(seed % 4).unwrap()];
@@ -359,7 +360,7 @@ fn run(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
         disturb(&mut world, theme, &mut had_leader);
         world.check()
     });
-    // Only a violation of safety counts as catching a mutant.
+    // With an injected bug, skip the convergence check: only a safety violation counts as detecting the bug.
     let result = result.and_then(|()| mutant.map_or_else(|| finish(&mut world, theme), |_| Ok(())));
     result.map_err(|why| world.explain(&format!("{theme:?}: {why}")))
 }

@@ -1,4 +1,4 @@
-//! Tests of joining, vote changes and the status, one situation each.
+//! Tests how a site joins an ensemble, gains and loses votes, and reports its status.
 
 use quorate_crd::SiteRole::{Standby, Voter};
 use quorate_crd::condition_type::{
@@ -36,7 +36,7 @@ pub(super) fn check(plan: &Plan, kind: &str, expected: &str, words: &str) {
     assert!(found.message.contains(words), "{kind}: {}", found.message);
 }
 
-/// Checks the description of the step, or else the message of `Progressing`.
+/// Checks that the description of the planned step contains `words`. Without a step, checks the message of `Progressing`.
 #[track_caller]
 pub(super) fn check_said(plan: &Plan, words: &str) {
     assert!(said(plan).contains(words), "{}", said(plan));
@@ -46,7 +46,7 @@ fn surveyed(world: &mut Harness, index: usize) -> Observed {
     world.inspect(index).observed.clone()
 }
 
-/// Plans for a site whose observation `change` has altered.
+/// Runs the planner for a site, after `change` has altered its observation.
 pub(super) fn plan_with(
     world: &mut Harness,
     index: usize,

@@ -1,4 +1,4 @@
-//! Worlds with several sites, and the actions of their users.
+//! Fixtures for simulations with several sites, and the actions that a user can take in them.
 
 use std::sync::Arc;
 
@@ -19,13 +19,13 @@ use crate::fixtures::defaults;
 /// The ids of the Apache servers.
 pub(super) const APACHE_IDS: [u8; 3] = [101, 102, 103];
 
-/// The partition group of the Apache servers.
+/// The site index of the Apache servers, by which a test can partition them from the real sites.
 pub(super) const MACHINES: usize = 9;
 
-/// The call that acquires the sites' lease.
+/// The failpoint name of the call that acquires the lease that the sites share.
 pub(super) const ACQUIRE: &str = "write-registry";
 
-/// The first call of a step, which confirms the operators' Lease.
+/// The failpoint name of a step's first call, which confirms that the operator still holds its leader election Lease.
 pub(super) const STEP: &str = "get-leases";
 
 /// Maximum number of fault-free rounds within which all sites must converge.
@@ -82,8 +82,8 @@ impl Site {
 }
 
 impl Harness {
-    /// Creates the sites `a`, `b`, .. with the first ids 1, 9, .., and the given roles and numbers of servers. None of
-    /// them may found an ensemble yet.
+    /// Creates the sites `a`, `b`, .. with the first server ids 1, 9, .., and the given roles and replica counts. None of them
+    /// is allowed to bootstrap an ensemble yet.
     pub(super) fn of_sites(seed: u64, sites: &[(SiteRole, i32)]) -> Self {
         let names = [("a", 1), ("b", 9), ("c", 17), ("d", 25)];
         let clusters = sites
@@ -101,7 +101,7 @@ impl Harness {
         Self::new(seed, clusters.collect())
     }
 
-    /// Returns converged sites whose ensemble the first one has founded and leads.
+    /// Returns converged sites. The first site has bootstrapped the ensemble, and has the leader.
     pub(super) fn founded(sites: &[(SiteRole, i32)]) -> Self {
         let mut world = Self::of_sites(1, sites);
         world.sites[0].allow_founding();
@@ -134,7 +134,7 @@ impl Harness {
         );
     }
 
-    /// Returns the plan that a new operator of the site would make now, with its inputs. Nothing acts on it.
+    /// Returns the plan that a new operator of the site would make now, with its inputs. The plan is not executed.
     pub(super) fn inspect(&mut self, index: usize) -> Arc<Planned> {
         self.sites[index].kill_operator();
         let planned = self.advance(index, Pause::Planned).unwrap();
@@ -164,7 +164,7 @@ impl Harness {
         Some(planned?.plan.clone())
     }
 
-    /// Lets `passes` times three seconds pass, and then each operator reconcile. Returns their plans.
+    /// Advances the simulation by `passes` steps of three seconds, and then lets each operator reconcile. Returns their plans.
     pub(super) fn round(&mut self, passes: u32) -> Vec<Option<Plan>> {
         (0..passes).for_each(|_| self.pass(3));
         let active: Vec<usize> = (0..self.sites.len())
