@@ -22,7 +22,24 @@ use crate::ensemble::validate::volumes::VolumeSpec;
 /// The number of voters from which a quorum keeps the data while one of them gets a new volume.
 const VOTERS_MIN: usize = 3;
 
-type Claim<'a> = (u8, &'a ServerVolume, &'a VolumeSpec);
+/// A voter's volume claim, with the spec of its claim template.
+#[derive(Clone, Copy)]
+struct Claim<'a> {
+    /// The voter's server id.
+    id: u8,
+    volume: &'a ServerVolume,
+    spec: &'a VolumeSpec,
+}
+
+/// Iterates over the data and log claims of all voters.
+fn all_claims<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    observed: &'a Observed,
+) -> impl Iterator<Item = Claim<'a>> {
+    observed
+        .all_volumes(ensemble)
+        .map(|(id, volume, spec)| Claim { id, volume, spec })
+}
 
 /// Iterates over the claims that the voters' StatefulSet uses, and whose class is not the one in the spec.
 fn of_other_class<'a>(
@@ -30,17 +47,15 @@ fn of_other_class<'a>(
     observed: &'a Observed,
 ) -> impl Iterator<Item = Claim<'a>> {
     let replicas = observed.voter_set.as_ref().map_or(0, |set| set.replicas);
-    observed
-        .all_volumes(ensemble)
-        .filter(move |(id, volume, spec)| {
-            ensemble.replicas_up_to(*id) <= replicas && spec.excludes_class(volume.class.as_ref())
-        })
+    all_claims(ensemble, observed).filter(move |Claim { id, volume, spec }| {
+        ensemble.replicas_up_to(*id) <= replicas && spec.excludes_class(volume.class.as_ref())
+    })
 }
 
 /// Whether a claim has a volume, while the spec names another StorageClass that does not exist.
 fn is_mistyped(ensemble: &ValidatedEnsemble, observed: &Observed) -> bool {
     of_other_class(ensemble, observed)
-        .any(|(_, volume, _)| volume.is_desired_class_missing && !volume.is_blank)
+        .any(|claim| claim.volume.is_desired_class_missing && !claim.volume.is_blank)
 }
 
 /// Whether the voters' StatefulSet must be recreated because its claim templates have another StorageClass than the spec.
@@ -57,7 +72,7 @@ fn has_outdated_template(ensemble: &ValidatedEnsemble, observed: &Observed) -> b
 /// Explains why a claim gets no volume, once that is more than the usual delay.
 fn binding_problem(
     observed: &Observed,
-    (id, volume, _): Claim<'_>,
+    Claim { id, volume, .. }: Claim<'_>,
     now: Timestamp,
 ) -> Option<String> {
     let pod = observed.voters.get(&id).filter(|pod| pod.node.is_none())?;
@@ -87,10 +102,10 @@ pub(super) fn unbound(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Finding> {
-    observed.all_volumes(ensemble).find_map(|claim| {
+    all_claims(ensemble, observed).find_map(|claim| {
         let why = binding_problem(observed, claim, now)?;
-        let (name, field) = (&claim.1.claim, claim.2.field());
-        let remedy = match claim.1.is_blank {
+        let (name, field) = (&claim.volume.claim, claim.spec.field());
+        let remedy = match claim.volume.is_blank {
             true => format!(
                 "set {field}.storageClassName to a class that kubectl get storageclass lists"
             ),
@@ -103,8 +118,8 @@ pub(super) fn unbound(
 
 /// Reports bound volumes whose StorageClass differs from the spec, if `whenClassChanged` does not allow replacing them.
 pub(super) fn retained(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<Finding> {
-    let bound = of_other_class(ensemble, observed).filter(|(_, volume, _)| !volume.is_blank);
-    let claims: Vec<String> = bound.map(|(_, volume, _)| volume.claim.clone()).collect();
+    let bound = of_other_class(ensemble, observed).filter(|claim| !claim.volume.is_blank);
+    let claims: Vec<String> = bound.map(|claim| claim.volume.claim.clone()).collect();
     (!claims.is_empty() && !replaces(ensemble)).then(|| {
         let remedy = match is_mistyped(ensemble, observed) {
             true => "the one in the spec does not exist, so correct storageClassName",
@@ -143,7 +158,7 @@ pub(super) fn correction(
     if is_mistyped(ensemble, observed) {
         return None;
     }
-    let (_, volume, _) = of_other_class(ensemble, observed).find(|(id, volume, _)| {
+    let claim = of_other_class(ensemble, observed).find(|Claim { id, volume, .. }| {
         let is_old = |created| seconds_since(created, now) > SCHEDULING_GRACE_S;
         let is_waiting = observed
             .voters
@@ -151,7 +166,7 @@ pub(super) fn correction(
             .is_some_and(|pod| pod.node.is_none());
         volume.is_blank && is_waiting && volume.created.is_some_and(is_old)
     })?;
-    Some(Step::delete_volume(volume, DeletionReason::Unbound))
+    Some(Step::delete_volume(claim.volume, DeletionReason::Unbound))
 }
 
 /// Returns the progress of the replacement of volumes, and its next step.
@@ -165,8 +180,8 @@ pub(super) fn plan(
     let claims: Vec<Claim<'_>> = claims.collect();
     let replaced = voter_in_replacement(ensemble, observed);
     let quorum = others.quorum;
-    let next =
-        (claims.iter()).min_by_key(|(id, ..)| (!quorum.lags(*id), quorum.leader == Some(*id)));
+    let next = (claims.iter())
+        .min_by_key(|claim| (!quorum.lags(claim.id), quorum.leader == Some(claim.id)));
     let chosen = match (replaced, next) {
         (Some(id), _) => restart(ensemble, observed, others, id, now),
         _ if has_outdated_template(ensemble, observed) => Err(Wait::SetDeleted),
@@ -191,7 +206,7 @@ fn deletion(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     others: OtherOperations<'_>,
-    (id, volume, _): Claim<'_>,
+    Claim { id, volume, .. }: Claim<'_>,
     now: Timestamp,
 ) -> Result<Step, Wait> {
     let mut except = not_catching_up(ensemble, others.quorum, now);
@@ -208,7 +223,7 @@ fn deletion(
 fn refusal(
     ensemble: &ValidatedEnsemble,
     others: OtherOperations<'_>,
-    (_, volume, spec): Claim<'_>,
+    Claim { volume, spec, .. }: Claim<'_>,
 ) -> Option<String> {
     let (claim, field) = (&volume.claim, spec.field());
     if volume.is_desired_class_missing {
