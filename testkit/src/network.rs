@@ -55,7 +55,7 @@ impl Network {
     /// Fails if the user is not root.
     pub fn create(servers: u8) -> Result<Self> {
         let _lock = crate::cache::lock("networks")?;
-        remove_left()?;
+        remove_abandoned()?;
         let owner = owner(process::id()).context("no such process as this one")?;
         let first = u8::try_from(process::id() % 200).unwrap_or_default();
         let number = (0..50)
@@ -72,12 +72,12 @@ impl Network {
             ip(&["link", "set", &name, "up"])?;
         }
         for server in 1..=servers {
-            let (namespace, cable) = (network.name(server), network.cable(server));
+            let (namespace, veth) = (network.name(server), network.veth(server));
             ip(&["netns", "add", &namespace])?;
             ip(&[
-                "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
+                "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
             ])?;
-            ip(&["link", "set", &cable, "up"])?;
+            ip(&["link", "set", &veth, "up"])?;
             let address = format!("{}/24", network.address(server));
             ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
             ip(&["-n", &namespace, "address", "add", &address, "dev", "eth0"])?;
@@ -96,7 +96,7 @@ impl Network {
     /// Fails if the network no longer exists.
     pub fn place(&self, server: u8, side: Side) -> Result<()> {
         let bridge = bridge(self.number, side);
-        ip(&["link", "set", &self.cable(server), "master", &bridge])?;
+        ip(&["link", "set", &self.veth(server), "master", &bridge])?;
         let to = format!("{}/32", self.address(server));
         let from = self.address(CLIENTS).to_string();
         let route = ["route", "replace", &to, "dev", &bridge, "src", &from];
@@ -141,7 +141,7 @@ impl Network {
         format!("qmix{}-{server}", self.number)
     }
 
-    fn cable(&self, server: u8) -> String {
+    fn veth(&self, server: u8) -> String {
         format!("qmix{}c{server}", self.number)
     }
 }
@@ -153,9 +153,9 @@ impl Drop for Network {
             if self.namespace(server).exists() {
                 left.push(ip(&["netns", "delete", &self.name(server)]));
             }
-            if has_link(&self.cable(server)) {
+            if has_link(&self.veth(server)) {
                 // Ignore the error: the kernel may be removing the veth pair together with its namespace.
-                drop(ip(&["link", "delete", &self.cable(server)]));
+                drop(ip(&["link", "delete", &self.veth(server)]));
             }
         }
         // Bridge A reserves the network's number, so it is removed last.
@@ -172,7 +172,7 @@ impl Drop for Network {
 }
 
 /// Cleans up after killed test runs: removes each network whose owning process is gone, and kills the servers in it.
-fn remove_left() -> Result<()> {
+fn remove_abandoned() -> Result<()> {
     for number in 0..=u8::MAX {
         let link = Path::new("/sys/class/net").join(bridge(number, Side::A));
         let Ok(alias) = fs::read_to_string(link.join("ifalias")) else {

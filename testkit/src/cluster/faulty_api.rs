@@ -64,8 +64,8 @@ pub struct FaultCounts {
 }
 
 impl FaultCounts {
-    fn note(&self, fate: ProxyAction) {
-        let count = match fate {
+    fn note(&self, action: ProxyAction) {
+        let count = match action {
             ProxyAction::Passes => &self.passed,
             ProxyAction::Refused(StatusCode::CONFLICT) => &self.conflicts,
             ProxyAction::Refused(StatusCode::TOO_MANY_REQUESTS) => &self.too_many,
@@ -220,10 +220,10 @@ impl Proxy {
         })
     }
 
-    fn fate(&self, method: &Method) -> ProxyAction {
+    fn choose_action(&self, method: &Method) -> ProxyAction {
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         let writes = !matches!(*method, Method::GET | Method::HEAD);
-        let fate = match random.below(1000) / PER_MILLE {
+        let action = match random.below(1000) / PER_MILLE {
             // Only writes can fail with 409 Conflict.
             0 if writes => ProxyAction::Refused(StatusCode::CONFLICT),
             1 => ProxyAction::Refused(StatusCode::TOO_MANY_REQUESTS),
@@ -232,12 +232,12 @@ impl Proxy {
             4 => ProxyAction::Cut,
             _ => ProxyAction::Passes,
         };
-        self.dealt.note(fate);
-        fate
+        self.dealt.note(action);
+        action
     }
 
     async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>> {
-        match self.fate(request.method()) {
+        match self.choose_action(request.method()) {
             ProxyAction::Passes => Ok(self.pass(request).await?.map(Either::Left)),
             ProxyAction::Refused(status) => refusal(status),
             ProxyAction::Denied => {

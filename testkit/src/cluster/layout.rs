@@ -310,7 +310,7 @@ impl Node {
     }
 
     /// The name of the host's end of the node's veth pair.
-    pub fn cable(&self) -> String {
+    pub fn veth(&self) -> String {
         format!("qr-{}-{}", self.cluster, self.number)
     }
 
@@ -353,7 +353,7 @@ mod tests {
         let longest = layout
             .nodes()
             .iter()
-            .map(|node| node.cable().len())
+            .map(|node| node.veth().len())
             .max()
             .unwrap();
         assert!(longest <= 15 && layout.bridge().len() <= 15);
@@ -368,7 +368,7 @@ mod tests {
             assert_eq!(layout.bridge(), main.bridge());
             taken.push(layout.addresses().host.to_string());
             for node in layout.nodes_and_machines() {
-                taken.extend([node.address(), node.pod_network(), node.cable()]);
+                taken.extend([node.address(), node.pod_network(), node.veth()]);
             }
         }
         let distinct: std::collections::BTreeSet<_> = taken.iter().collect();

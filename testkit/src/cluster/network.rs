@@ -64,12 +64,12 @@ pub fn create(layout: &Layout) -> Result<()> {
 /// # Errors
 /// Fails if the namespace exists already, or the bridge does not exist.
 pub fn attach(layout: &Layout, node: &Node) -> Result<()> {
-    let (namespace, cable) = (node.namespace(), node.cable());
+    let (namespace, veth) = (node.namespace(), node.veth());
     ip(&["netns", "add", &namespace])?;
     ip(&[
-        "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
+        "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
     ])?;
-    ip(&["link", "set", &cable, "master", &layout.bridge(), "up"])?;
+    ip(&["link", "set", &veth, "master", &layout.bridge(), "up"])?;
     inside(node, &["ip", "link", "set", "lo", "up"])?;
     add_address(&node.address(), "eth0", |words| {
         inside(node, &[&["ip"], words].concat())
@@ -132,8 +132,8 @@ pub fn detach(node: &Node) -> Result<()> {
         ip(&["netns", "delete", &node.namespace()])?;
     }
     // The kernel removes the veth pair of a deleted namespace asynchronously.
-    match ip(&["link", "delete", &node.cable()]) {
-        Err(error) if has_link(&node.cable()) => Err(error),
+    match ip(&["link", "delete", &node.veth()]) {
+        Err(error) if has_link(&node.veth()) => Err(error),
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -148,7 +148,7 @@ pub fn leftovers(layout: &Layout) -> Vec<String> {
         .map(|node| format!("network namespace {}", node.namespace()));
     let links = nodes
         .iter()
-        .map(Node::cable)
+        .map(Node::veth)
         .chain(owns_bridge.then(|| layout.bridge()))
         .filter(|link| has_link(link))
         .map(|link| format!("network interface {link}"));
@@ -162,7 +162,7 @@ pub fn leftovers(layout: &Layout) -> Vec<String> {
 /// # Errors
 /// Fails if the node's veth link does not exist.
 pub fn isolate(node: &Node) -> Result<()> {
-    ip(&["link", "set", &node.cable(), "down"])
+    ip(&["link", "set", &node.veth(), "down"])
 }
 
 /// Brings a node's veth link up again, after [`isolate`].
@@ -170,7 +170,7 @@ pub fn isolate(node: &Node) -> Result<()> {
 /// # Errors
 /// Fails if the node's veth link does not exist.
 pub fn rejoin(node: &Node) -> Result<()> {
-    ip(&["link", "set", &node.cable(), "up"])
+    ip(&["link", "set", &node.veth(), "up"])
 }
 
 /// Returns a command that will run inside of a node's network namespace.

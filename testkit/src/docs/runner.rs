@@ -17,7 +17,7 @@ use super::root;
 use crate::peers::wait_for;
 
 /// Repository directories that the documented commands refer to.
-const OF_CHECKOUT: [&str; 3] = ["charts", "deploy", "examples"];
+const LINKED_DIRECTORIES: [&str; 3] = ["charts", "deploy", "examples"];
 
 /// Timeout of a command block. A changed setting can take two minutes to reach the pods.
 const LIMIT: Duration = Duration::from_secs(180);
@@ -41,7 +41,7 @@ impl BlockRunner {
         let directory = tempfile::tempdir()?;
         let bin = directory.path().join("bin");
         fs::create_dir(&bin)?;
-        for name in OF_CHECKOUT {
+        for name in LINKED_DIRECTORIES {
             symlink(root().join(name), directory.path().join(name))?;
         }
         for (name, program) in programs {

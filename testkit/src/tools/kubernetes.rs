@@ -31,7 +31,7 @@ pub struct Release {
 }
 
 /// The default version.
-const USUAL: Release = Release {
+const DEFAULT_RELEASE: Release = Release {
     name: "1.34",
     spec: "kubernetes-server=1.34.3",
 };
@@ -42,7 +42,7 @@ const RELEASES: [Release; 2] = [
         name: "1.32",
         spec: "kubernetes-server=1.32.3",
     },
-    USUAL,
+    DEFAULT_RELEASE,
 ];
 
 impl Release {
@@ -53,7 +53,7 @@ impl Release {
     pub fn chosen() -> Result<Self> {
         match env::var(CHOICE) {
             Ok(name) if !name.is_empty() => Self::named(&name),
-            _ => Ok(USUAL),
+            _ => Ok(DEFAULT_RELEASE),
         }
     }
 
@@ -78,7 +78,7 @@ impl Release {
     /// # Errors
     /// Fails if the versions differ.
     pub fn check_runs(self, running: Option<&str>) -> Result<()> {
-        let running = running.unwrap_or(USUAL.name);
+        let running = running.unwrap_or(DEFAULT_RELEASE.name);
         if running == self.name {
             return Ok(());
         }
@@ -187,8 +187,11 @@ mod tests {
 
     #[test]
     fn cluster_with_other_kubernetes_version_is_rejected() {
-        assert!(USUAL.check_runs(None).is_ok());
-        let error = USUAL.check_runs(Some("1.32")).unwrap_err().to_string();
+        assert!(DEFAULT_RELEASE.check_runs(None).is_ok());
+        let error = DEFAULT_RELEASE
+            .check_runs(Some("1.32"))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("QUORATE_KUBERNETES=1.32"), "{error}");
     }
 }

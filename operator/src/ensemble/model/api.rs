@@ -82,7 +82,10 @@ impl FakeApiService {
         body: Value,
     ) -> Result<Reply, BoxError> {
         self.world.with(|cluster, zab| {
-            let fate = cluster.answers.as_mut().map(|answers| answers.fate(writes));
+            let fate = cluster
+                .api_faults
+                .as_mut()
+                .map(|faults| faults.fate(writes));
             let fate = fate.unwrap_or(RequestOutcome::Answered);
             if fate != RequestOutcome::Answered && writes {
                 zab.journal

@@ -56,7 +56,7 @@ pub(crate) struct Cluster {
     /// The probability that a running server does not answer a status request.
     pub(crate) silent_percent: u64,
     /// Injects random failures into API requests, if set.
-    pub(crate) answers: Option<ApiFaults>,
+    pub(crate) api_faults: Option<ApiFaults>,
     /// Whether the servers apply changed settings without a restart.
     pub(crate) take_settings: bool,
     /// The history of leader changes that every server includes in its status report.
@@ -64,9 +64,9 @@ pub(crate) struct Cluster {
     /// The administrator's restrictions on certificate issuance.
     pub(crate) rules: IssuingRules,
     /// The admission rules of the fake API server.
-    pub(crate) laws: AdmissionControl,
+    pub(crate) admission: AdmissionControl,
     /// Pending spec edits. The next edit is applied each time the ensemble has converged.
-    pub(crate) wishes: VecDeque<SpecEdit>,
+    pub(crate) pending_edits: VecDeque<SpecEdit>,
     pub(crate) checks: Checks,
     pub(crate) backup: super::backup::Backup,
     /// The value of `Store::changes` when the controllers last had nothing to do. They are skipped until it changes.
@@ -110,7 +110,7 @@ impl Cluster {
             self.run_scheduler();
             self.follow_requests();
             self.count_quota_usage();
-            if percent == 100 && !self.laws.keeps_pods_away && !self.laws.backs_off {
+            if percent == 100 && !self.admission.keeps_pods_away && !self.admission.backs_off {
                 self.idle_at = changes;
             }
         }
@@ -215,7 +215,7 @@ impl Cluster {
 
     /// Whether a single-site ensemble has converged: its members, pods, volumes and objects match the spec, and its status is
     /// current and `Ready`.
-    pub(crate) fn rests(&self, zab: &Zab) -> bool {
+    pub(crate) fn is_converged(&self, zab: &Zab) -> bool {
         let (spec, status) = (&self.ensemble()["spec"], &self.ensemble()["status"]);
         let (voters, backups) = (
             self.wanted("voters"),
@@ -279,11 +279,11 @@ impl Cluster {
     }
 
     /// Applies the next pending spec edit. Returns false if none is left.
-    pub(crate) fn wish(&mut self, zab: &mut Zab) -> bool {
-        let Some(wish) = self.wishes.pop_front() else {
+    pub(crate) fn apply_next_edit(&mut self, zab: &mut Zab) -> bool {
+        let Some(edit) = self.pending_edits.pop_front() else {
             return false;
         };
-        self.edit_spec(wish);
+        self.edit_spec(edit);
         zab.journal
             .record(format!("the spec is {}", self.ensemble()["spec"]));
         true

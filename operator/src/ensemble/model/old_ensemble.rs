@@ -68,7 +68,7 @@ impl Cluster {
             !moved.is_empty() && (moved.contains(&json!(ordinal + 1)) || is_surplus(ordinal))
         };
         match (suffix == "fence-probe" || suffix.parse().is_ok_and(has_moved))
-            && !self.laws.lacks_admission_policy
+            && !self.admission.lacks_admission_policy
         {
             true => Err(refusal(403, "Forbidden", POLICY_MESSAGE, &[])),
             false => Ok(()),

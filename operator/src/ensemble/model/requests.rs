@@ -44,10 +44,10 @@ impl Cluster {
         if let Some(mutant) = tap::mutant() {
             mutant.change_request(self, target, &mut body);
         }
-        let refusal = self.laws.refuses.and_then(|rule| rule(target, &body));
+        let refusal = self.admission.refuses.and_then(|rule| rule(target, &body));
         let refusal = refusal.or_else(|| self.admit(target, &body).err());
         if let Some(status) =
-            refusal.or_else(|| self.laws.contested(&self.store, target, query, &body))
+            refusal.or_else(|| self.admission.contested(&self.store, target, query, &body))
         {
             if status["message"] != crate::api_error::POLICY_MESSAGE {
                 zab.journal.record(format!(
@@ -81,11 +81,11 @@ impl Cluster {
                     "the operator creates a pod: {query}"
                 );
                 let pod = Object::new(body);
-                self.laws.tried.push(Arc::clone(&pod));
+                self.admission.tried.push(Arc::clone(&pod));
                 Ok(pod)
             }
             (verb, resource) => {
-                self.laws.backs_off &= (verb, resource) != ("patch", "statefulsets");
+                self.admission.backs_off &= (verb, resource) != ("patch", "statefulsets");
                 let written = match verb {
                     "create" => self.store.create(resource, body),
                     "replace" => self.store.replace(target, body),

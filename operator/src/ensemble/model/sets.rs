@@ -48,7 +48,7 @@ impl Cluster {
             }
             for ordinal in wanted {
                 let name = format!("{}-{ordinal}", set.name());
-                let is_stuck = self.laws.keeps_pods_away || self.laws.backs_off;
+                let is_stuck = self.admission.keeps_pods_away || self.admission.backs_off;
                 if self.store.get("pods", &name).is_none() && !is_stuck && zab.dice.percent(percent)
                 {
                     self.create_pod(&set, &name, &revision);

@@ -1,7 +1,7 @@
 //! Tests that each operation completes although the API server randomly returns errors, drops connections and has
 //! outages.
 
-use super::scenario::{OPERATIONS, outcome, tell};
+use super::scenario::{OPERATIONS, converge, outcome};
 use super::seeds::sample;
 use crate::ensemble::model::api_faults::ApiFaults;
 
@@ -23,12 +23,12 @@ async fn every_operation_converges_despite_random_api_errors() {
     for operation in sample(&OPERATIONS) {
         let start = operation.prepare().await;
         let world = start.fork();
-        tell(&world, |_| Vec::new()).await.unwrap();
+        converge(&world, |_| Vec::new()).await.unwrap();
         let expected = outcome(&world);
         for seed in seeds() {
             let world = start.fork();
-            world.cluster().answers = Some(ApiFaults::new(seed, PERCENT));
-            let reported = tell(&world, |_| Vec::new()).await;
+            world.cluster().api_faults = Some(ApiFaults::new(seed, PERCENT));
+            let reported = converge(&world, |_| Vec::new()).await;
             let reported =
                 reported.map_err(|why| format!("{}, seed {seed}: {why}", operation.name));
             assert_eq!(reported.err(), None);

@@ -1,6 +1,6 @@
 //! Tests that each operation completes if the operator crashes or gets an error at any failpoint, early or midway.
 
-use super::scenario::{FailpointCounts, OPERATIONS, Operation, outcome, precedes_read, tell};
+use super::scenario::{FailpointCounts, OPERATIONS, Operation, converge, outcome, precedes_read};
 use super::seeds::sample;
 use crate::ensemble::model::World;
 use crate::failpoints::{Action, FailpointRule, Site};
@@ -8,17 +8,17 @@ use crate::failpoints::{Action, FailpointRule, Site};
 /// Runs the scenario without faults. Returns the final cluster, and how often each failpoint was reached.
 async fn undisturbed(operation: &Operation) -> (World, FailpointCounts) {
     let world = operation.prepare().await;
-    let reached = tell(&world, |_| Vec::new()).await.unwrap();
+    let reached = converge(&world, |_| Vec::new()).await.unwrap();
     (world, reached)
 }
 
 /// Returns the crash rule for operator process `number`. The first process dies at its first hit of `site`, the second
-/// after half and the third after a third of `often`, the hit count of a fault-free run.
-fn kills(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
+/// after half and the third after a third of `hits`, the hit count of a fault-free run.
+fn kills(site: Site, hits: u32, number: u32) -> Vec<FailpointRule> {
     let nth = match number {
         1 => 1,
-        2 => often / 2 + 1,
-        3 => often / 3 + 1,
+        2 => hits / 2 + 1,
+        3 => hits / 3 + 1,
         _ => return Vec::new(),
     };
     let action = Action::Unwind;
@@ -26,9 +26,9 @@ fn kills(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
 }
 
 /// Returns rules that give the first operator process errors at `site`: at the first two hits, and at two hits halfway
-/// through `often`, the hit count of a fault-free run.
-fn errors(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
-    let times = [1, 2, often / 2 + 1, often / 2 + 2];
+/// through `hits`, the hit count of a fault-free run.
+fn errors(site: Site, hits: u32, number: u32) -> Vec<FailpointRule> {
+    let times = [1, 2, hits / 2 + 1, hits / 2 + 2];
     let switch = |nth| FailpointRule {
         site,
         nth,
@@ -47,9 +47,9 @@ async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<Fail
     let sites = reached
         .into_iter()
         .filter(|(site, _)| !precedes_read(*site));
-    for (site, often) in sample(sites) {
+    for (site, hits) in sample(sites) {
         let world = start.fork();
-        let reported = tell(&world, |number| how(site, often, number)).await;
+        let reported = converge(&world, |number| how(site, hits, number)).await;
         let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
         assert_eq!(reported.err(), None);
         assert_eq!(outcome(&world), expected, "{} at {site}", operation.name);

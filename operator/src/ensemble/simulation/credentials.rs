@@ -13,7 +13,7 @@ use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
-use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::scenario::{OPERATIONS, converge, lease_runs_out};
 use super::seeds::sample;
 use crate::ensemble::model::api::client;
 use crate::ensemble::model::cluster::Cluster;
@@ -32,7 +32,7 @@ const SECRET: &str = "quorate-operator-key";
 async fn prepare() -> World {
     let operation = OPERATIONS.iter().find(|o| o.name == "scaling");
     let world = operation.unwrap().prepare().await;
-    world.cluster().wishes.truncate(1);
+    world.cluster().pending_edits.truncate(1);
     world
 }
 
@@ -68,18 +68,18 @@ async fn key_rotation_completes_without_restarts_after_an_operator_crash_at_any_
     rotate(&mut start.cluster(), 1);
     let before = start.cluster().pod_uids();
     let world = start.fork();
-    let reached = tell(&world, |_| Vec::new()).await.unwrap();
-    for (site, often) in sample(reached) {
+    let reached = converge(&world, |_| Vec::new()).await.unwrap();
+    for (site, hits) in sample(reached) {
         let world = start.fork();
-        let switches = |number| {
-            let nth = if number == 1 { 1 } else { often / 2 + 1 };
+        let rules = |number| {
+            let nth = if number == 1 { 1 } else { hits / 2 + 1 };
             let action = Action::Unwind;
             let ends = number <= 2;
             ends.then_some(FailpointRule { site, nth, action })
                 .into_iter()
                 .collect()
         };
-        let reported = tell(&world, switches).await;
+        let reported = converge(&world, rules).await;
         assert_eq!(reported.err(), None, "{site}");
         let cluster = world.cluster();
         assert!(has_taken(&cluster, 1), "{site}");
@@ -93,11 +93,11 @@ async fn key_rotation_completes_without_restarts_after_an_operator_crash_at_any_
 async fn key_rotation_restarts_servers_that_cannot_reload_digests() {
     let world = prepare().await;
     world.cluster().take_settings = false;
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
     let before = world.cluster().pod_uids();
     rotate(&mut world.cluster(), 1);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     let cluster = world.cluster();
     assert!(has_taken(&cluster, 1) && cluster.pod_uids().is_disjoint(&before));
     drop(cluster);
@@ -110,7 +110,7 @@ async fn deleted_key_secret_is_replaced_without_restarting_servers() {
     let before = world.cluster().pod_uids();
     let secret = target("delete", "secrets", SECRET);
     world.cluster().store.delete(&secret, &json!({})).unwrap();
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert!(world.cluster().pod_uids().is_superset(&before));
 }
 
@@ -191,16 +191,16 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     assert!(recorder.0.lock().unwrap().contains("another thread"));
     let world = prepare().await;
     rotate(&mut world.cluster(), 1);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
     // Rotate twice, so that the servers know neither of the operator's keys and their rejection gets reported too.
     rotate(&mut world.cluster(), 2);
     rotate(&mut world.cluster(), 3);
     world
         .cluster()
-        .wishes
+        .pending_edits
         .push_back(|spec| spec["voters"]["replicas"] = json!(1));
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     drop(recording);
     let events = world.zab().journal.text();
     let cluster = world.cluster();

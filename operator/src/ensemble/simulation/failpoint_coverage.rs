@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use super::migrations::{migrate, repair_slice};
 use super::rebalancing::calls_of_rebalancing;
 use super::recreated::orphaned;
-use super::scenario::{OPERATIONS, tell};
+use super::scenario::{OPERATIONS, converge};
 use super::sites::calls_of_sites;
 use super::tenants::calls_of_tenants;
 use crate::ensemble::model::World;
@@ -63,7 +63,7 @@ async fn every_failpoint_is_reached() {
         worlds.push(operation.prepare().await);
     }
     for world in worlds {
-        reached.extend(tell(&world, |_| Vec::new()).await.unwrap().into_keys());
+        reached.extend(converge(&world, |_| Vec::new()).await.unwrap().into_keys());
     }
     let all: BTreeSet<Site> = Site::all().collect();
     let never: Vec<String> = all.difference(&reached).map(Site::to_string).collect();

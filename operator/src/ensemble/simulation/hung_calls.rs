@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use super::process::{ProcessExit, live};
-use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
+use super::process::{ProcessExit, run_operator};
+use super::scenario::{OPERATIONS, Operation, converge, lease_runs_out, outcome};
 use super::seeds::sample;
 use crate::ensemble::model::World;
 use crate::ensemble::model::tap::is_time_limited;
@@ -21,14 +21,14 @@ async fn hang(world: &World, site: Site, nth: u32) {
     let barrier = Arc::new(Barrier::default());
     let action = Action::Hang(barrier.clone());
     let failpoints = Failpoints::new(vec![FailpointRule { site, nth, action }]);
-    let first = live(world, "first", &failpoints, MAX);
+    let first = run_operator(world, "first", &failpoints, MAX);
     tokio::pin!(first);
     tokio::select! {
         end = &mut first => panic!("it does not hang: {end:?}"),
         () = barrier.reached.notified() => {}
     }
     lease_runs_out(world);
-    let second = live(world, "second", &Failpoints::default(), MEANWHILE).await;
+    let second = run_operator(world, "second", &Failpoints::default(), MEANWHILE).await;
     assert!(
         matches!(second, ProcessExit::Exhausted | ProcessExit::Converged),
         "{second:?}"
@@ -45,13 +45,13 @@ async fn hang(world: &World, site: Site, nth: u32) {
 async fn operators_take_turns(operation: &Operation) {
     let start = operation.prepare().await;
     let world = start.fork();
-    let reached = tell(&world, |_| Vec::new()).await.unwrap();
+    let reached = converge(&world, |_| Vec::new()).await.unwrap();
     let expected = outcome(&world);
     let may_hang = |site: &Site| site.when == When::After || !is_time_limited(site.call);
-    for (site, often) in sample(reached.into_iter().filter(|(site, _)| may_hang(site))) {
+    for (site, hits) in sample(reached.into_iter().filter(|(site, _)| may_hang(site))) {
         let world = start.fork();
-        hang(&world, site, often / 2 + 1).await;
-        let reported = tell(&world, |_| Vec::new()).await;
+        hang(&world, site, hits / 2 + 1).await;
+        let reported = converge(&world, |_| Vec::new()).await;
         let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
         assert_eq!(reported.err(), None);
         assert_eq!(outcome(&world), expected, "{} at {site}", operation.name);

@@ -3,9 +3,9 @@
 use quorate_admin::status::LeaderChangePage;
 use serde_json::Value;
 
-use super::process::live;
+use super::process::run_operator;
 use super::rejected_objects::events;
-use super::scenario::{lease_runs_out, tell};
+use super::scenario::{converge, lease_runs_out};
 use crate::calls::ApiCall;
 use crate::ensemble::model::admission::refusal;
 use crate::ensemble::model::cluster::Cluster;
@@ -16,7 +16,7 @@ use crate::failpoints::Failpoints;
 /// Builds an ensemble whose leader has changed three times since the last reconcile. Server 2 has won twice in a row.
 async fn after_three_elections() -> World {
     let world = World::new(Cluster::new(3));
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
     let change = |(epoch, leader, cause): (u32, i64, &str)| LeaderChangePage {
         epoch,
@@ -45,7 +45,7 @@ fn events_by_epoch(world: &World) -> [usize; 3] {
 #[tokio::test]
 async fn each_leader_change_between_two_reconciles_is_one_event() {
     let world = after_three_elections().await;
-    live(&world, "operator", &Failpoints::default(), 3).await;
+    run_operator(&world, "operator", &Failpoints::default(), 3).await;
     assert_eq!(events_by_epoch(&world), [1, 1, 1]);
 }
 
@@ -60,8 +60,8 @@ async fn refused_event_is_retried_and_existing_event_is_not() {
         }
     }
     let world = after_three_elections().await;
-    world.cluster().laws.refuses = Some(rule);
-    live(&world, "operator", &Failpoints::default(), 2).await;
+    world.cluster().admission.refuses = Some(rule);
+    run_operator(&world, "operator", &Failpoints::default(), 2).await;
     let attempts = ["the event exists", "the event is refused"];
     let attempts = attempts.map(|answer| world.zab().journal.count(&[answer]));
     assert_eq!(attempts, [1, 2]);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::rejected_objects::events;
-use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::scenario::{OPERATIONS, converge, lease_runs_out};
 use super::two_operators::{operator, work};
 
 #[tokio::test]
@@ -11,16 +11,16 @@ async fn manual_edit_is_reverted_and_reported_with_its_field_and_field_manager()
     let world = OPERATIONS[1].prepare().await;
     {
         let mut cluster = world.cluster();
-        cluster.wishes.clear();
+        cluster.pending_edits.clear();
         let cluster = &mut *cluster;
         let selector = ("/spec/selector", &json!({"app": "other"}));
         let service = ("services", "demo-client");
         cluster
-            .laws
+            .admission
             .edit(&mut cluster.store, service, selector, "kubectl-edit");
     }
     lease_runs_out(&world);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     let cluster = world.cluster();
     let selector = &cluster.store.get("services", "demo-client").unwrap()["spec"]["selector"];
     assert_ne!(selector, &json!({"app": "other"}));

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::process::live;
+use super::process::run_operator;
 use super::scenario::{FailpointCounts, lease_runs_out};
 use super::seeds::sample;
 use super::two_operators::{operator_with, work};
@@ -45,7 +45,7 @@ fn client_selector(world: &World) -> Value {
 async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
     let mut was_there = false;
     for _ in 0..PROCESSES_MAX {
-        live(world, "operator", failpoints, RECONCILES).await;
+        run_operator(world, "operator", failpoints, RECONCILES).await;
         lease_runs_out(world);
         let is_there = world.cluster().ensemble()["status"]["migration"]["state"] == state;
         if std::mem::replace(&mut was_there, is_there) && is_there {
@@ -57,10 +57,10 @@ async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
 }
 
 /// Runs a migration, its rollback and a second migration, with the failpoint rules `rules` active in each stage.
-pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
+pub(super) async fn migrate(rules: &[FailpointRule]) -> FailpointCounts {
     let (world, mut reached) = (world(), FailpointCounts::new());
-    let mut operate = async |state: &str, switches: &[FailpointRule]| {
-        let failpoints = Failpoints::new(switches.to_vec());
+    let mut operate = async |state: &str, rules: &[FailpointRule]| {
+        let failpoints = Failpoints::new(rules.to_vec());
         operate(&world, state, &failpoints).await;
         reached.extend(failpoints.reached());
     };
@@ -71,28 +71,25 @@ pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
         ("Finish", "Finished", 0, Some(3)),
     ] {
         want(&world, stage);
-        operate(state, switches).await;
+        operate(state, rules).await;
         assert_eq!(
             world.cluster().old_endpoints(OLD),
             published,
-            "{stage} {switches:?}"
+            "{stage} {rules:?}"
         );
         assert_eq!(
             world.cluster().old_endpoints(OLD_CLIENTS),
             None,
-            "{stage} {switches:?}"
+            "{stage} {rules:?}"
         );
         let selector = match old {
             0 => json!({"quorate.dev/ensemble": NAME, "quorate.dev/role": "voter"}),
             _ => json!({"app": OLD}),
         };
-        assert_eq!(client_selector(&world), selector, "{stage} {switches:?}");
+        assert_eq!(client_selector(&world), selector, "{stage} {rules:?}");
         let cluster = world.cluster();
         let status = &cluster.ensemble()["status"];
-        assert_eq!(
-            status["migration"]["state"], state,
-            "{switches:?}: {status:#}"
-        );
+        assert_eq!(status["migration"]["state"], state, "{rules:?}: {status:#}");
         assert_eq!(cluster.old_pod_count(), old);
     }
     world.with(Cluster::orphan_and_recreate);
@@ -153,7 +150,7 @@ async fn manually_reverted_selector_is_kept_and_an_endpoint_slice_routes_to_the_
 #[tokio::test]
 async fn rejected_selector_patch_is_reported_and_an_endpoint_slice_routes_to_the_new_servers() {
     let world = world();
-    world.cluster().laws.refuses = Some(|target, _| {
+    world.cluster().admission.refuses = Some(|target, _| {
         let is_it = target.verb == "patch" && target.resource == "services";
         is_it.then(|| refusal(403, "Forbidden", "selectors are frozen", &[]))
     });
@@ -181,7 +178,7 @@ async fn rollback_restores_the_selector_without_the_service_annotation() {
 #[tokio::test]
 async fn missing_admission_policy_keeps_old_servers_running_until_the_risk_is_accepted() {
     let world = world();
-    world.cluster().laws.lacks_admission_policy = true;
+    world.cluster().admission.lacks_admission_policy = true;
     run_to(&world, "Follow").await;
     run_to(&world, "Switch").await;
     let old_servers = || world.cluster().old_pod_count();

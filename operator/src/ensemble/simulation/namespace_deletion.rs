@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::process::{context, leadership};
 use super::rejected_objects::condition;
-use super::scenario::{lease_runs_out, tell};
+use super::scenario::{converge, lease_runs_out};
 use crate::calls::ApiCall;
 use crate::ensemble::model::admission::{AdmissionRule, refusal};
 use crate::ensemble::model::cluster::Cluster;
@@ -30,7 +30,7 @@ fn forbidden_events(target: &ApiCall, _: &Value) -> Option<Value> {
 
 /// Deletes all pods of an ensemble with the edited spec, and reconciles with the admission rule `rule`. Returns the gauges.
 async fn delete_pods(world: &World, edit: fn(&mut Value), rule: AdmissionRule) -> Vec<String> {
-    tell(world, |_| Vec::new()).await.unwrap();
+    converge(world, |_| Vec::new()).await.unwrap();
     lease_runs_out(world);
     world.cluster().edit_spec(edit);
     let failpoints = Failpoints::default();
@@ -38,7 +38,7 @@ async fn delete_pods(world: &World, edit: fn(&mut Value), rule: AdmissionRule) -
     leadership.acquire().await;
     let operator = context(world, "operator", &failpoints, leadership, defaults().key);
     reconcile(&operator, NAMESPACE, NAME).await.unwrap();
-    world.cluster().laws.refuses = Some(rule);
+    world.cluster().admission.refuses = Some(rule);
     for pod in ["demo-voter-0", "demo-voter-1", "demo-voter-2"] {
         assert!(world.cluster().delete_as_user("pods", pod, "Background"));
     }

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::process::{ProcessExit, live};
+use super::process::{ProcessExit, run_operator};
 use super::rejected_objects::condition;
-use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::scenario::{OPERATIONS, converge, lease_runs_out};
 use super::two_operators::uids;
 use crate::calls::ApiCall;
 use crate::ensemble::model::World;
@@ -49,10 +49,10 @@ fn shrunk_quota(target: &ApiCall, _: &Value) -> Option<Value> {
 }
 
 /// Runs an operator while the admission rule `rule` checks its pod dry runs, and returns how many pods were restarted.
-async fn restarted(world: &World, law: AdmissionRule) -> usize {
+async fn restarted(world: &World, rule: AdmissionRule) -> usize {
     let before = uids(world);
-    world.cluster().laws.refuses = Some(law);
-    let end = live(world, "operator", &Failpoints::default(), RECONCILES).await;
+    world.cluster().admission.refuses = Some(rule);
+    let end = run_operator(world, "operator", &Failpoints::default(), RECONCILES).await;
     assert!(
         matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
         "{end:?}"
@@ -64,18 +64,18 @@ async fn restarted(world: &World, law: AdmissionRule) -> usize {
 /// Builds a converged ensemble whose spec has just been edited in a way that needs a rolling restart.
 async fn changed() -> World {
     let world = OPERATIONS[1].prepare().await;
-    world.with(Cluster::wish);
+    world.with(Cluster::apply_next_edit);
     world
 }
 
 #[tokio::test]
 async fn pod_is_not_deleted_if_the_dry_run_rejects_its_replacement() {
-    for (law, reason) in [
+    for (rule, reason) in [
         (invalid as AdmissionRule, "ObjectInvalid"),
         (shrunk_quota, "QuotaExceeded"),
     ] {
         let world = changed().await;
-        assert_eq!(restarted(&world, law).await, 0, "{reason}");
+        assert_eq!(restarted(&world, rule).await, 0, "{reason}");
         let [status, found, message] = condition(&world, "Degraded");
         assert_eq!(
             [status.as_str(), found.as_str()],
@@ -84,27 +84,27 @@ async fn pod_is_not_deleted_if_the_dry_run_rejects_its_replacement() {
         );
         assert!(message.contains("Pod demo-voter-"), "{message}");
         assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
-        world.cluster().laws.refuses = None;
-        tell(&world, |_| Vec::new()).await.unwrap();
+        world.cluster().admission.refuses = None;
+        converge(&world, |_| Vec::new()).await.unwrap();
         assert_eq!(condition(&world, "Degraded")[0], "False");
     }
 }
 
 #[tokio::test]
 async fn restarts_proceed_if_the_pod_dry_run_is_unavailable_or_inconclusive() {
-    for law in [not_permitted as AdmissionRule, no_dry_run, full_quota] {
+    for rule in [not_permitted as AdmissionRule, no_dry_run, full_quota] {
         let world = changed().await;
-        assert!(restarted(&world, law).await > 0);
-        tell(&world, |_| Vec::new()).await.unwrap();
+        assert!(restarted(&world, rule).await > 0);
+        converge(&world, |_| Vec::new()).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn dry_run_pod_matches_the_stateful_set_pod_except_for_its_name() {
     let world = changed().await;
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     let cluster = world.cluster();
-    let tried = cluster.laws.tried.first().expect("a pod was tried");
+    let tried = cluster.admission.tried.first().expect("a pod was tried");
     let set = cluster.store.get("statefulsets", "demo-voter").unwrap();
     let spec = &tried["spec"];
     assert_eq!(
@@ -135,7 +135,7 @@ async fn dry_run_pod_matches_the_stateful_set_pod_except_for_its_name() {
 #[tokio::test]
 async fn new_ensemble_without_pods_reports_the_dry_run_error_or_the_missing_claim() {
     let world = World::new(Cluster::new(1));
-    world.cluster().laws.keeps_pods_away = true;
+    world.cluster().admission.keeps_pods_away = true;
     assert_eq!(restarted(&world, invalid).await, 0);
     let [status, reason, message] = condition(&world, "Degraded");
     assert_eq!(
@@ -152,16 +152,16 @@ async fn new_ensemble_without_pods_reports_the_dry_run_error_or_the_missing_clai
     let [_, reason, message] = condition(&world, "Degraded");
     assert_eq!(reason, "VolumeClaimMissing", "{message}");
     assert!(message.contains("data-demo-voter-0"), "{message}");
-    world.cluster().laws = AdmissionControl::default();
-    tell(&world, |_| Vec::new()).await.unwrap();
+    world.cluster().admission = AdmissionControl::default();
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(condition(&world, "Degraded")[0], "False");
 }
 
 #[tokio::test]
 async fn pods_are_created_although_the_stateful_set_controller_backs_off() {
     let world = World::new(Cluster::new(3));
-    world.cluster().laws.backs_off = true;
-    tell(&world, |_| Vec::new()).await.unwrap();
+    world.cluster().admission.backs_off = true;
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(uids(&world).len(), 3);
     assert_eq!(condition(&world, "Ready")[0], "True");
 }

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::process::{ProcessExit, live};
-use super::scenario::{lease_runs_out, tell};
+use super::process::{ProcessExit, run_operator};
+use super::scenario::{converge, lease_runs_out};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::issuer::sign;
 use crate::ensemble::model::store::text;
@@ -16,7 +16,7 @@ use crate::failpoints::Failpoints;
 const RECONCILES: u32 = 12;
 
 /// Builds a cluster with a new single-voter ensemble whose `spec.tls` is `tls`.
-fn wishes(tls: Value) -> World {
+fn with_tls(tls: Value) -> World {
     let mut cluster = Cluster::new(1);
     let ask = |object: &mut Value| object["spec"]["tls"] = tls;
     cluster.store.change("zkensembles", NAME, ask);
@@ -37,7 +37,7 @@ fn keep(world: &World, name: &str, metadata: &Value) {
 
 /// Runs an operator, asserts that the `CertificatesValid` condition is false, and returns its "reason: message".
 async fn said(world: &World) -> String {
-    let end = live(world, "operator", &Failpoints::default(), RECONCILES).await;
+    let end = run_operator(world, "operator", &Failpoints::default(), RECONCILES).await;
     assert!(
         matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
         "{end:?}"
@@ -56,7 +56,7 @@ async fn said(world: &World) -> String {
 async fn tls_secret_of_another_ensemble_is_refused_and_no_pod_is_created() {
     let request = json!({"annotations": {"cert-manager.io/certificate-name": "other-tls-issued"}});
     for (name, metadata) in [("other-ca", None), ("other-tls-issued", Some(&request))] {
-        let world = wishes(json!({"client": {"mode": "Allow"}, "secretName": name}));
+        let world = with_tls(json!({"client": {"mode": "Allow"}, "secretName": name}));
         let other = json!({"metadata": {"name": "other"}});
         let other = world.cluster().store.create("zkensembles", other).unwrap();
         let owner = json!({"ownerReferences": [{
@@ -80,9 +80,9 @@ async fn tls_secret_of_another_ensemble_is_refused_and_no_pod_is_created() {
 
 #[tokio::test]
 async fn pods_mount_only_the_certificate_and_key_of_a_tls_secret() {
-    let world = wishes(json!({"client": {"mode": "Allow"}, "secretName": "given"}));
+    let world = with_tls(json!({"client": {"mode": "Allow"}, "secretName": "given"}));
     keep(&world, "given", &Value::Null);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     let cluster = world.cluster();
     let set = cluster.store.all("statefulsets").next().unwrap();
     let volumes = set.pointer("/spec/template/spec/volumes").unwrap();
@@ -96,7 +96,7 @@ async fn pods_mount_only_the_certificate_and_key_of_a_tls_secret() {
 #[tokio::test]
 async fn certificates_are_requested_only_for_allowed_issuers_and_host_names() {
     let issuer = |kind: &str| json!({"client": {"mode": "Allow"}, "issuerRef": {"name": "corp", "kind": kind}});
-    let world = wishes(issuer("ClusterIssuer"));
+    let world = with_tls(issuer("ClusterIssuer"));
     world.cluster().rules = IssuingRules {
         issuers: vec!["Issuer/*".parse().unwrap()],
         host_names: vec!["*.shop.example.com".parse().unwrap()],
@@ -104,13 +104,13 @@ async fn certificates_are_requested_only_for_allowed_issuers_and_host_names() {
     let refused = said(&world).await;
     let why = "IssuerNotAllowed: tls.issuerRef names ClusterIssuer/corp";
     assert!(refused.starts_with(why), "{refused}");
-    let wish = |change: &dyn Fn(&mut Value)| {
+    let edit_spec = |change: &dyn Fn(&mut Value)| {
         let mut cluster = world.cluster();
         let change = |object: &mut Value| change(&mut object["spec"]);
         cluster.store.change("zkensembles", NAME, change);
     };
     let listener = |name: &str| json!([{"name": "edge", "type": "ClusterIP", "hostNames": [name]}]);
-    wish(&|spec| {
+    edit_spec(&|spec| {
         spec["tls"] = issuer("Issuer");
         spec["listeners"] = listener("bank.example.com");
     });
@@ -118,8 +118,8 @@ async fn certificates_are_requested_only_for_allowed_issuers_and_host_names() {
     let why = "HostNameNotAllowed: listeners.hostNames has bank.example.com";
     assert!(refused.starts_with(why), "{refused}");
     assert_eq!(world.cluster().store.all("certificates").count(), 0);
-    wish(&|spec| spec["listeners"] = listener("zk.shop.example.com"));
-    tell(&world, |_| Vec::new()).await.unwrap();
+    edit_spec(&|spec| spec["listeners"] = listener("zk.shop.example.com"));
+    converge(&world, |_| Vec::new()).await.unwrap();
     // A forbidden host name that is added later is not requested, and the server keeps its current certificate.
     let names = |world: &World| {
         let cluster = world.cluster();
@@ -129,7 +129,7 @@ async fn certificates_are_requested_only_for_allowed_issuers_and_host_names() {
     let before = names(&world);
     assert!(before.contains("zk.shop.example.com"), "{before}");
     lease_runs_out(&world);
-    wish(&|spec| spec["listeners"] = listener("bank.example.com"));
+    edit_spec(&|spec| spec["listeners"] = listener("bank.example.com"));
     let refused = said(&world).await;
     assert!(refused.starts_with(why), "{refused}");
     assert_eq!(names(&world), before);

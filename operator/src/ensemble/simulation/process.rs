@@ -30,7 +30,7 @@ const RECONCILE_INTERVAL_S: i64 = 3;
 const WAITING_INTERVAL_S: i64 = 10;
 
 /// The ensemble counts as converged after more than this many consecutive idle reconciles.
-const RESTS_FOR: u32 = 2;
+const CONVERGED_STREAK: u32 = 2;
 
 /// Timeout, in real time, of one attempt to acquire the Lease.
 const ACQUIRE_WITHIN: Duration = Duration::from_millis(20);
@@ -120,7 +120,7 @@ async fn acquire(world: &World, name: &str, leadership: &Leadership) -> bool {
 }
 
 /// Runs the operator process `name` for at most `reconciles` reconciles, and returns why it ended.
-pub(super) async fn live(
+pub(super) async fn run_operator(
     world: &World,
     name: &str,
     failpoints: &Failpoints,
@@ -154,30 +154,32 @@ async fn work(
     context: &Context<FailpointMembers<FakeMembers>>,
     reconciles: u32,
 ) -> ProcessExit {
-    let mut rests = 0;
+    let mut streak = 0;
     // Whether the last reconcile succeeded and found nothing to do.
-    let mut looked = false;
+    let mut was_idle = false;
     for _ in 0..reconciles {
-        rests = if world.with(|cluster, zab| cluster.rests(zab)) {
-            rests + 1
+        streak = if world.with(|cluster, zab| cluster.is_converged(zab)) {
+            streak + 1
         } else {
             0
         };
-        if rests > RESTS_FOR {
-            rests = 0;
+        if streak > CONVERGED_STREAK {
+            streak = 0;
             let agreement = agrees(&context.metrics, world.cluster().ensemble());
-            if looked && let Err(why) = agreement {
+            if was_idle && let Err(why) = agreement {
                 world.zab().journal.fail(why);
             }
             // After the last spec edit, turn off any API fault injection and let the ensemble converge once more
             // without it.
-            if world.with(|cluster, zab| !cluster.wish(zab) && cluster.answers.take().is_none()) {
+            if world.with(|cluster, zab| {
+                !cluster.apply_next_edit(zab) && cluster.api_faults.take().is_none()
+            }) {
                 return ProcessExit::Converged;
             }
         }
         let changes = world.cluster().checks.changes_by_operators;
         let reconciled = reconcile(context, NAMESPACE, NAME).await;
-        looked = matches!(&reconciled, Ok(next) if *next == Action::requeue(REQUEUE_IDLE));
+        was_idle = matches!(&reconciled, Ok(next) if *next == Action::requeue(REQUEUE_IDLE));
         if let Err(error) = reconciled {
             world.zab().journal.record(format!("{name}: {error}"));
         }

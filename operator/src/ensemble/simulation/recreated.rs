@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::ensemble::model::cluster::Cluster;
 
-use super::scenario::{lease_runs_out, tell};
+use super::scenario::{converge, lease_runs_out};
 use super::seeds::sample;
 use crate::ensemble::model::store::text;
 use crate::ensemble::model::{NAME, World};
@@ -15,7 +15,7 @@ use crate::failpoints::{Action, FailpointRule};
 /// Bootstraps an ensemble of three voters and commits a write. Returns the cluster and the `ZkEnsemble`'s UID.
 async fn formed() -> (World, String) {
     let world = World::new(Cluster::new(3));
-    tell(&world, |_| Vec::new()).await.unwrap();
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert!(world.zab().write());
     let uid = text(world.cluster().ensemble(), "/metadata/uid").to_owned();
     lease_runs_out(&world);
@@ -49,7 +49,7 @@ async fn recreated_ensemble_keeps_its_data_with_a_lost_volume_or_other_replicas(
         if let Some(id) = lost {
             world.with(|cluster, zab| cluster.lose_volume(zab, id));
         }
-        tell(&world, |_| Vec::new()).await.unwrap();
+        converge(&world, |_| Vec::new()).await.unwrap();
         let cluster = world.cluster();
         let id = cluster.pod(1).unwrap().setting("quorate.ensembleId");
         assert_eq!(id, Some(uid.as_str()), "{replicas} {lost:?}");
@@ -76,7 +76,7 @@ async fn recreated_ensemble_keeps_its_data_after_deletion_at_any_step_of_scaling
         let before = world.zab().acknowledged.clone();
         recreate(&world, |_| {});
         for _ in 0..100 {
-            if !world.with(|cluster, zab| cluster.rests(zab)) {
+            if !world.with(|cluster, zab| cluster.is_converged(zab)) {
                 super::two_operators::work(&world, &[&operator], 1).await;
             }
         }
@@ -128,7 +128,7 @@ pub(super) async fn orphaned() -> Vec<World> {
             spec["networkPolicy"] = json!({});
             spec["volumes"] = json!({"whenDeleted": "Delete"});
         });
-        tell(&world, |_| Vec::new()).await.unwrap();
+        converge(&world, |_| Vec::new()).await.unwrap();
         lease_runs_out(&world);
         world.with(Cluster::orphan_and_recreate);
         worlds.push(world);
@@ -139,7 +139,7 @@ pub(super) async fn orphaned() -> Vec<World> {
 #[tokio::test]
 async fn orphaned_objects_are_adopted_without_pod_restarts_after_an_operator_crash_at_any_write() {
     for start in orphaned().await {
-        let reached = tell(&start.fork(), |_| Vec::new())
+        let reached = converge(&start.fork(), |_| Vec::new())
             .await
             .unwrap()
             .into_keys();
@@ -156,7 +156,7 @@ async fn orphaned_objects_are_adopted_without_pod_restarts_after_an_operator_cra
             );
             let mut rules = vec![rule];
             assert_eq!(
-                tell(&world, |_| std::mem::take(&mut rules)).await.err(),
+                converge(&world, |_| std::mem::take(&mut rules)).await.err(),
                 None,
                 "{site}"
             );

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::process::{ProcessExit, live};
-use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::process::{ProcessExit, run_operator};
+use super::scenario::{OPERATIONS, converge, lease_runs_out};
 use crate::calls::ApiCall;
 use crate::ensemble::model::World;
 use crate::ensemble::model::admission::{AdmissionRule, refusal};
@@ -50,9 +50,9 @@ fn absent_webhook(target: &ApiCall, _: &Value) -> Option<Value> {
 }
 
 /// Runs an operator for a few reconciles with the admission rule `rule`, then lets its Lease expire.
-async fn work(world: &World, law: Option<AdmissionRule>) {
-    world.cluster().laws.refuses = law;
-    let end = live(world, "operator", &Failpoints::default(), SOON).await;
+async fn work(world: &World, rule: Option<AdmissionRule>) {
+    world.cluster().admission.refuses = rule;
+    let end = run_operator(world, "operator", &Failpoints::default(), SOON).await;
     assert!(
         matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
         "{end:?}"
@@ -75,7 +75,7 @@ pub(super) fn events(world: &World, about: &str) -> usize {
     world.zab().journal.count(&["event: ", about])
 }
 
-fn wish(world: &World, change: impl FnOnce(&mut Value)) {
+fn edit_spec(world: &World, change: impl FnOnce(&mut Value)) {
     world.cluster().edit_spec(change);
 }
 
@@ -86,7 +86,7 @@ fn label(spec: &mut Value) {
 #[tokio::test]
 async fn rejected_stateful_set_is_reported_until_the_spec_is_corrected() {
     let world = World::new(Cluster::new(1));
-    wish(&world, label);
+    edit_spec(&world, label);
     work(&world, Some(bad_label)).await;
     let [status, reason, message] = condition(&world, "Degraded");
     assert_eq!(
@@ -107,8 +107,8 @@ async fn rejected_stateful_set_is_reported_until_the_spec_is_corrected() {
     );
     assert_eq!(condition(&world, "Progressing")[0], "False");
     assert!(events(&world, "infra/core") > 0);
-    wish(&world, |spec| spec["voters"]["template"] = Value::Null);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    edit_spec(&world, |spec| spec["voters"]["template"] = Value::Null);
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(condition(&world, "Degraded")[0], "False");
     assert_eq!(condition(&world, "Ready")[0], "True");
 }
@@ -116,9 +116,9 @@ async fn rejected_stateful_set_is_reported_until_the_spec_is_corrected() {
 #[tokio::test]
 async fn status_still_tracks_the_voters_while_an_object_is_rejected() {
     let world = OPERATIONS[1].prepare().await;
-    world.cluster().wishes.clear();
+    world.cluster().pending_edits.clear();
     assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
-    wish(&world, label);
+    edit_spec(&world, label);
     let scale = |object: &mut Value| object["spec"]["replicas"] = json!(0);
     world
         .cluster()
@@ -148,30 +148,30 @@ async fn rejected_client_service_is_reported_and_the_quorum_still_forms() {
     assert!(message.contains("Service demo-client"), "{message}");
     assert!(message.contains("ResourceQuota small"), "{message}");
     assert_eq!(condition(&world, "Ready")[1], "QuotaExceeded");
-    world.cluster().laws.refuses = None;
-    tell(&world, |_| Vec::new()).await.unwrap();
+    world.cluster().admission.refuses = None;
+    converge(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(condition(&world, "Degraded")[0], "False");
 }
 
 #[tokio::test]
 async fn rejected_ca_secret_and_unavailable_admission_webhook_are_reported_in_degraded() {
     let world = World::new(Cluster::new(1));
-    wish(&world, |spec| {
+    edit_spec(&world, |spec| {
         spec["tls"] = json!({"client": {"mode": "Allow"}})
     });
     work(&world, Some(forbidden_secret)).await;
     let [_, reason, message] = condition(&world, "Degraded");
     assert_eq!(reason, "QuotaExceeded", "{message}");
     assert!(message.contains("Secret demo-ca"), "{message}");
-    wish(&world, |spec| spec["tls"] = Value::Null);
+    edit_spec(&world, |spec| spec["tls"] = Value::Null);
     work(&world, Some(absent_webhook)).await;
     let [_, reason, message] = condition(&world, "Degraded");
     assert_eq!(reason, "WebhookUnavailable", "{message}");
     assert!(message.contains("check.corp.example"), "{message}");
     // The ConfigMap was rejected, so no StatefulSet is created: no pod may start without its settings.
     assert_eq!(world.cluster().store.all("statefulsets").count(), 0);
-    world.cluster().laws.refuses = None;
-    tell(&world, |_| Vec::new()).await.unwrap();
+    world.cluster().admission.refuses = None;
+    converge(&world, |_| Vec::new()).await.unwrap();
 }
 
 fn no_more_services(target: &ApiCall, body: &Value) -> Option<Value> {
@@ -183,7 +183,7 @@ fn no_more_services(target: &ApiCall, body: &Value) -> Option<Value> {
 }
 
 async fn assert_is_managed(world: &World, notice: &str) {
-    live(world, "operator", &Failpoints::default(), 6 * SOON).await;
+    run_operator(world, "operator", &Failpoints::default(), 6 * SOON).await;
     assert_eq!(condition(world, "Ready")[0], "True");
     assert_eq!(condition(world, "Degraded")[..2], ["False", notice]);
     assert_eq!(world.zab().config().voters.len(), 3);
@@ -209,6 +209,6 @@ async fn foreign_object_with_the_name_of_a_convenience_is_reported_and_left_alon
 #[tokio::test]
 async fn quota_that_refuses_a_convenience_is_reported_and_blocks_nothing() {
     let world = World::new(Cluster::new(3));
-    world.cluster().laws.refuses = Some(no_more_services);
+    world.cluster().admission.refuses = Some(no_more_services);
     assert_is_managed(&world, "QuotaExceeded").await;
 }

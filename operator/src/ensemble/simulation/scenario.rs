@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::process::{ProcessExit, live};
+use super::process::{ProcessExit, run_operator};
 use crate::ensemble::model::cluster::{Cluster, SpecEdit};
 
 use crate::ensemble::model::{NAME, World};
@@ -27,7 +27,7 @@ pub(super) struct Operation {
     formed: bool,
     /// Whether the ensemble is bootstrapped from a backup.
     restored: bool,
-    wishes: &'static [SpecEdit],
+    edits: &'static [SpecEdit],
 }
 
 fn voters(spec: &mut Value, replicas: i32) {
@@ -46,21 +46,21 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 3,
         formed: false,
         restored: false,
-        wishes: &[],
+        edits: &[],
     },
     Operation {
         name: "restart",
         replicas: 3,
         formed: true,
         restored: false,
-        wishes: &[|spec| spec["config"] = json!({"tickTime": "3000"})],
+        edits: &[|spec| spec["config"] = json!({"tickTime": "3000"})],
     },
     Operation {
         name: "scaling",
         replicas: 1,
         formed: true,
         restored: false,
-        wishes: &[
+        edits: &[
             |spec| voters(spec, 3),
             |spec| voters(spec, 5),
             |spec| voters(spec, 3),
@@ -75,7 +75,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 3,
         formed: true,
         restored: false,
-        wishes: &[
+        edits: &[
             |spec| observers(spec, 4, &["a", "b"]),
             |spec| spec["config"] = json!({"tickTime": "3000"}),
             |spec| observers(spec, 3, &["b"]),
@@ -87,7 +87,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 3,
         formed: true,
         restored: false,
-        wishes: &[
+        edits: &[
             |spec| spec["voters"]["storage"]["size"] = json!("2Gi"),
             |spec| spec["networkPolicy"] = json!({}),
             |spec| spec["networkPolicy"] = Value::Null,
@@ -101,7 +101,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         formed: true,
         restored: false,
         // Moving the observer to another zone adds a DNS name, so the certificate must be reissued.
-        wishes: &[
+        edits: &[
             |spec| spec["tls"] = json!({"client": {"mode": "Allow"}}),
             |spec| observers(spec, 1, &["a"]),
             |spec| spec["tls"]["issuerRef"] = json!({"name": "corp"}),
@@ -113,7 +113,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 1,
         formed: true,
         restored: false,
-        wishes: &[
+        edits: &[
             |spec| spec["backup"] = json!(backup()),
             |spec| spec["config"] = json!({"tickTime": "3000"}),
             |spec| spec["voters"]["storage"]["size"] = json!("2Gi"),
@@ -125,14 +125,14 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 3,
         formed: false,
         restored: true,
-        wishes: &[|spec| voters(spec, 1)],
+        edits: &[|spec| voters(spec, 1)],
     },
     Operation {
         name: "settings",
         replicas: 3,
         formed: true,
         restored: false,
-        wishes: &[
+        edits: &[
             |spec| observers(spec, 1, &["a"]),
             |spec| spec["config"] = json!({"maxClientCnxns": "100"}),
             |spec| spec["config"] = json!({"4lw.commands.whitelist": "*"}),
@@ -152,11 +152,11 @@ impl Operation {
         }
         let world = World::new(cluster);
         if self.formed {
-            let undisturbed = tell(&world, |_| Vec::new()).await;
+            let undisturbed = converge(&world, |_| Vec::new()).await;
             undisturbed.unwrap();
             lease_runs_out(&world);
         }
-        world.cluster().wishes = self.wishes.iter().copied().collect();
+        world.cluster().pending_edits = self.edits.iter().copied().collect();
         world
     }
 }
@@ -183,15 +183,15 @@ pub(super) fn precedes_read(site: Site) -> bool {
 
 /// Runs operator processes one after another until the ensemble has converged after all spec edits. `rules` returns the
 /// failpoint rules for each process, given its number (from 1).
-pub(super) async fn tell(
+pub(super) async fn converge(
     world: &World,
-    mut switches: impl FnMut(u32) -> Vec<FailpointRule>,
+    mut rules: impl FnMut(u32) -> Vec<FailpointRule>,
 ) -> Result<FailpointCounts, String> {
     let mut reached = FailpointCounts::new();
     let mut reported = Err("too many operators end");
     for number in 1..=PROCESSES_MAX {
-        let failpoints = Failpoints::new(switches(number));
-        let end = live(
+        let failpoints = Failpoints::new(rules(number));
+        let end = run_operator(
             world,
             &format!("operator-{number}"),
             &failpoints,
@@ -230,12 +230,12 @@ pub(super) fn outcome(world: &World) -> Value {
     let cluster = world.cluster();
     let everything = cluster.store.everything().into_iter();
     let kept = everything.filter(|(kind, _)| kind != "pods" && kind != "secrets");
-    let objects: Vec<Value> = kept.map(|(_, object)| lasting(&object)).collect();
+    let objects: Vec<Value> = kept.map(|(_, object)| normalized(&object)).collect();
     json!(objects)
 }
 
 /// Returns `object` without the fields that vary between runs, such as UIDs, timestamps, versions and the leader.
-fn lasting(object: &Value) -> Value {
+fn normalized(object: &Value) -> Value {
     let mut object = object.clone();
     for field in [
         "uid",

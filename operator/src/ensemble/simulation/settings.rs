@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::scenario::{OPERATIONS, tell};
+use super::scenario::{OPERATIONS, converge};
 
 /// Changes the runtime settings of a converged ensemble, and returns its pod UIDs before and after. `take_settings` is
 /// whether the servers can reload settings without a restart.
@@ -11,14 +11,14 @@ async fn change(take_settings: bool) -> [BTreeSet<String>; 2] {
     let operation = OPERATIONS.iter().find(|o| o.name == "settings");
     let world = operation.unwrap().prepare().await;
     world.cluster().take_settings = take_settings;
-    let mut settings = world.cluster().wishes.split_off(1);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    let mut settings = world.cluster().pending_edits.split_off(1);
+    converge(&world, |_| Vec::new()).await.unwrap();
     super::scenario::lease_runs_out(&world);
     let uids = || world.cluster().pod_uids();
     let before = uids();
     assert_eq!(before.len(), 4);
-    world.cluster().wishes.append(&mut settings);
-    tell(&world, |_| Vec::new()).await.unwrap();
+    world.cluster().pending_edits.append(&mut settings);
+    converge(&world, |_| Vec::new()).await.unwrap();
     for (name, pod) in &world.cluster().pods {
         let found = ["4lw.commands.whitelist", "maxClientCnxns"].map(|key| pod.setting(key));
         assert_eq!(found, [Some("*"), None], "{name}");

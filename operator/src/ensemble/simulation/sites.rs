@@ -102,7 +102,7 @@ impl SiteCluster {
     }
 
     /// Whether the site has converged: its status is current and `Ready`, and no site holds the shared lease.
-    fn rests(&self) -> bool {
+    fn is_converged(&self) -> bool {
         let cluster = self.world.cluster();
         cluster.is_ready()
             && cluster.ensemble()["status"]["site"]["leaseHolder"].is_null()
@@ -156,15 +156,15 @@ impl Sites {
 
     /// Runs rounds until all sites have stayed converged for three rounds in a row.
     async fn converge(&mut self) -> Result<(), String> {
-        let mut rests = 0;
+        let mut streak = 0;
         for _ in 0..ROUNDS_MAX {
             self.round().await;
-            rests = if self.clusters.iter().all(SiteCluster::rests) {
-                rests + 1
+            streak = if self.clusters.iter().all(SiteCluster::is_converged) {
+                streak + 1
             } else {
                 0
             };
-            if rests == 3 {
+            if streak == 3 {
                 break;
             }
         }
@@ -173,7 +173,7 @@ impl Sites {
         for site in &self.clusters {
             story += &format!("\n{}\n", site.world.cluster().ensemble()["status"]);
         }
-        let wrong = wrong.or((rests < 3).then(|| "the sites do not converge".to_owned()));
+        let wrong = wrong.or((streak < 3).then(|| "the sites do not converge".to_owned()));
         wrong.map_or(Ok(()), |why| Err(format!("{story}{why}")))
     }
 
@@ -257,9 +257,9 @@ async fn crash_everywhere(start: &Sites, scenario: impl AsyncFn(&mut Sites) -> R
     let mut undisturbed = start.copy(&[]);
     scenario(&mut undisturbed).await.unwrap();
     let reached = undisturbed.reached().into_iter();
-    for (site, often) in sample(reached.filter(|(site, _)| !precedes_read(*site))) {
+    for (site, hits) in sample(reached.filter(|(site, _)| !precedes_read(*site))) {
         let action = Action::Unwind;
-        let rules = [1, 2, often / 2 + 2].map(|nth| FailpointRule {
+        let rules = [1, 2, hits / 2 + 2].map(|nth| FailpointRule {
             site,
             nth,
             action: action.clone(),

@@ -16,13 +16,13 @@ use crate::ensemble::plan::{Plan, plan};
 use crate::fixtures::{healthy, now, seconds_ago, valid, voter};
 
 /// A fixture of three voters, led by server 1. Each plan is applied to its ConfigMap and StatefulSet.
-struct Bench {
+struct Fixture {
     spec: ValidatedEnsemble,
     observed: Observed,
     config: ConfigMap,
 }
 
-impl Bench {
+impl Fixture {
     fn new(spec: ValidatedEnsemble) -> Self {
         let hashes = build::ConfigHashes::default();
         Self::with_hashes(spec, hashes)
@@ -43,15 +43,15 @@ impl Bench {
             config_hashes,
             ..plan(&spec, &observed, now())
         };
-        let mut bench = Self {
+        let mut fixture = Self {
             spec,
             observed,
             config,
         };
-        bench.write(&first);
-        (1..=3).for_each(|id| bench.recreate(id));
-        assert!(bench.reconcile().is_converged && bench.reconcile().is_converged);
-        bench
+        fixture.write(&first);
+        (1..=3).for_each(|id| fixture.recreate(id));
+        assert!(fixture.reconcile().is_converged && fixture.reconcile().is_converged);
+        fixture
     }
 
     fn reconcile(&mut self) -> Plan {
@@ -140,8 +140,8 @@ impl Bench {
     }
 }
 
-fn both_releases() -> [Bench; 2] {
-    [Bench::new(valid(3)), Bench::of_earlier_release()]
+fn both_releases() -> [Fixture; 2] {
+    [Fixture::new(valid(3)), Fixture::of_earlier_release()]
 }
 
 fn with_users() -> ValidatedEnsemble {
@@ -151,17 +151,17 @@ fn with_users() -> ValidatedEnsemble {
 }
 
 #[track_caller]
-fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Bench)) {
-    for mut bench in both_releases() {
-        let before = (bench.template(), bench.file_of(1));
-        mistake(&mut bench);
-        assert_eq!(bench.next_restart(), None);
-        bench.check_degraded(reason, True);
-        bench.observed.voter_set = None;
-        bench.reconcile();
-        assert_eq!((bench.template(), bench.file_of(1)), before);
-        bench.spec = valid(3);
-        assert!(bench.reconcile().is_converged);
+fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Fixture)) {
+    for mut fixture in both_releases() {
+        let before = (fixture.template(), fixture.file_of(1));
+        mistake(&mut fixture);
+        assert_eq!(fixture.next_restart(), None);
+        fixture.check_degraded(reason, True);
+        fixture.observed.voter_set = None;
+        fixture.reconcile();
+        assert_eq!((fixture.template(), fixture.file_of(1)), before);
+        fixture.spec = valid(3);
+        assert!(fixture.reconcile().is_converged);
     }
 }
 
@@ -169,32 +169,32 @@ fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Bench)) {
 fn unstartable_spec_is_applied_to_no_server_and_can_be_reverted() {
     check_reaches_no_server("SettingsRefused", |b| b.set("maxSessionTimeout", "60s"));
     check_reaches_no_server("SettingsRefused", |b| b.set("maxClientCnxns", "many"));
-    check_reaches_no_server("InvalidSpec", |bench| {
-        bench.spec.resources = from_value(json!({"limits": {"memory": "256m"}})).unwrap();
+    check_reaches_no_server("InvalidSpec", |fixture| {
+        fixture.spec.resources = from_value(json!({"limits": {"memory": "256m"}})).unwrap();
     });
-    check_reaches_no_server("ContainerNotCreated", |bench| {
-        bench.spec = with_users();
-        bench.break_secrets(&ReferenceFault::Missing);
+    check_reaches_no_server("ContainerNotCreated", |fixture| {
+        fixture.spec = with_users();
+        fixture.break_secrets(&ReferenceFault::Missing);
     });
 }
 
 #[test]
 fn config_file_of_a_running_pod_gets_reloadable_changes_but_not_those_that_need_a_restart() {
-    for mut bench in both_releases() {
-        bench.set("snapCount", "777");
-        bench.set("maxClientCnxns", "77");
-        assert_eq!(bench.next_restart(), Some(3));
-        bench.recreate(3);
-        let old = bench.file_of(1);
+    for mut fixture in both_releases() {
+        fixture.set("snapCount", "777");
+        fixture.set("maxClientCnxns", "77");
+        assert_eq!(fixture.next_restart(), Some(3));
+        fixture.recreate(3);
+        let old = fixture.file_of(1);
         assert!(
             old.contains("maxClientCnxns=77\n") && !old.contains("snapCount"),
             "{old}"
         );
-        assert!(bench.file_of(3).contains("snapCount=777\n"));
-        (1..=2).for_each(|id| bench.recreate(id));
-        bench.reconcile();
+        assert!(fixture.file_of(3).contains("snapCount=777\n"));
+        (1..=2).for_each(|id| fixture.recreate(id));
+        fixture.reconcile();
         assert!(
-            bench
+            fixture
                 .config
                 .data
                 .unwrap()
@@ -206,76 +206,76 @@ fn config_file_of_a_running_pod_gets_reloadable_changes_but_not_those_that_need_
 
 #[test]
 fn manual_edit_of_the_config_map_is_reverted() {
-    let mut bench = Bench::new(valid(3));
-    let before = bench.file_of(1);
-    bench
+    let mut fixture = Fixture::new(valid(3));
+    let before = fixture.file_of(1);
+    fixture
         .config
         .data
         .iter_mut()
         .flatten()
         .for_each(|(_, file)| file.push_str("skipACL=yes\n"));
-    bench.observed.config_files = FileSettings::of_config_map(&bench.config);
-    bench.reconcile();
-    assert_eq!(bench.file_of(1), before);
+    fixture.observed.config_files = FileSettings::of_config_map(&fixture.config);
+    fixture.reconcile();
+    assert_eq!(fixture.file_of(1), before);
 }
 
 #[test]
 fn crashing_pod_template_reaches_only_one_voter_and_a_revert_restarts_only_that_voter() {
-    for mut bench in both_releases() {
-        let proven = bench.template();
-        bench.spec.image = "bad".to_owned();
-        assert_eq!(bench.next_restart(), Some(3));
-        assert_ne!(bench.template(), proven);
-        let (_, waiting) = bench.reconcile().if_postponed.unwrap();
+    for mut fixture in both_releases() {
+        let proven = fixture.template();
+        fixture.spec.image = "bad".to_owned();
+        assert_eq!(fixture.next_restart(), Some(3));
+        assert_ne!(fixture.template(), proven);
+        let (_, waiting) = fixture.reconcile().if_postponed.unwrap();
         assert_eq!(waiting.templates["demo-voter"].template, proven);
-        bench.recreate_crashing(3);
-        assert_eq!(bench.next_restart(), None);
-        bench.observed = bench.observed.missing(2);
-        bench.reconcile();
-        assert_eq!(bench.template(), proven);
-        bench.recreate(2);
-        bench.spec = valid(3);
-        assert_eq!(bench.next_restart(), Some(3));
-        bench.recreate(3);
-        assert!(bench.reconcile().is_converged);
+        fixture.recreate_crashing(3);
+        assert_eq!(fixture.next_restart(), None);
+        fixture.observed = fixture.observed.missing(2);
+        fixture.reconcile();
+        assert_eq!(fixture.template(), proven);
+        fixture.recreate(2);
+        fixture.spec = valid(3);
+        assert_eq!(fixture.next_restart(), Some(3));
+        fixture.recreate(3);
+        assert!(fixture.reconcile().is_converged);
     }
 }
 
 #[test]
 fn rollout_continues_once_the_first_updated_voter_is_stable() {
-    let mut bench = Bench::new(valid(3));
-    bench.spec.image = "good".to_owned();
-    assert_eq!(bench.next_restart(), Some(3));
-    bench.recreate(3);
-    let (desired, stable) = (bench.template(), bench.observed.voters.clone());
-    bench.observed = bench.observed.starting(3, 1);
-    assert!(bench.reconcile().pins.trial.is_some());
-    bench.observed.voters = stable;
+    let mut fixture = Fixture::new(valid(3));
+    fixture.spec.image = "good".to_owned();
+    assert_eq!(fixture.next_restart(), Some(3));
+    fixture.recreate(3);
+    let (desired, stable) = (fixture.template(), fixture.observed.voters.clone());
+    fixture.observed = fixture.observed.starting(3, 1);
+    assert!(fixture.reconcile().pins.trial.is_some());
+    fixture.observed.voters = stable;
     assert_eq!(
-        bench.reconcile().step,
+        fixture.reconcile().step,
         None,
         "the template is written first"
     );
-    assert_eq!(bench.next_restart(), Some(2));
-    assert_eq!(bench.observed.proven.unwrap().template, desired);
+    assert_eq!(fixture.next_restart(), Some(2));
+    assert_eq!(fixture.observed.proven.unwrap().template, desired);
 }
 
 #[test]
 fn second_voter_that_crashes_on_a_new_pod_template_is_restarted_with_the_last_good_one() {
-    let mut bench = Bench::new(valid(3));
-    let proven = bench.template();
-    bench.spec.image = "bad".to_owned();
-    bench.reconcile();
-    (2..=3).for_each(|id| bench.recreate_crashing(id));
-    assert_eq!(bench.next_restart(), Some(3));
-    assert_eq!(bench.template(), proven);
+    let mut fixture = Fixture::new(valid(3));
+    let proven = fixture.template();
+    fixture.spec.image = "bad".to_owned();
+    fixture.reconcile();
+    (2..=3).for_each(|id| fixture.recreate_crashing(id));
+    assert_eq!(fixture.next_restart(), Some(3));
+    assert_eq!(fixture.template(), proven);
 }
 
 #[test]
 fn stored_last_good_pod_template_is_ignored_if_edited_or_copied_to_another_namespace() {
-    let Bench {
+    let Fixture {
         spec, mut config, ..
-    } = Bench::new(valid(3));
+    } = Fixture::new(valid(3));
     assert!(StoredTemplate::proven(&spec, &config).is_some());
     let copy = ValidatedEnsemble {
         namespace: "staging".to_owned(),
@@ -290,14 +290,14 @@ fn stored_last_good_pod_template_is_ignored_if_edited_or_copied_to_another_names
 
 #[test]
 fn missing_or_invalid_secret_in_use_sets_degraded_and_disruption_safe_false() {
-    let mut bench = Bench::new(with_users());
-    bench.break_secrets(&ReferenceFault::Missing);
-    bench.check_degraded("ContainerNotCreated", False);
-    bench.break_secrets(&ReferenceFault::Refused("empty password".to_owned()));
-    bench.check_degraded("SettingsRefused", False);
-    bench.spec = valid(3);
+    let mut fixture = Fixture::new(with_users());
+    fixture.break_secrets(&ReferenceFault::Missing);
+    fixture.check_degraded("ContainerNotCreated", False);
+    fixture.break_secrets(&ReferenceFault::Refused("empty password".to_owned()));
+    fixture.check_degraded("SettingsRefused", False);
+    fixture.spec = valid(3);
     assert_eq!(
-        bench.next_restart(),
+        fixture.next_restart(),
         Some(3),
         "the spec can do without the Secret"
     );
@@ -305,33 +305,34 @@ fn missing_or_invalid_secret_in_use_sets_degraded_and_disruption_safe_false() {
 
 #[test]
 fn refused_settings_set_degraded_even_if_the_revision_is_unchanged() {
-    let mut bench = Bench::new(valid(3));
-    let report = bench.observed.voter_mut(2).report.as_mut().unwrap();
+    let mut fixture = Fixture::new(valid(3));
+    let report = fixture.observed.voter_mut(2).report.as_mut().unwrap();
     let settings = report.settings.as_mut().unwrap();
     settings.refused = Some(RefusalPage {
         revision: Some(settings.revision.clone()),
         error: "bad file".to_owned(),
     });
-    bench.check_degraded("SettingsRefused", False);
+    fixture.check_degraded("SettingsRefused", False);
 }
 
 #[test]
 fn suspended_ensemble_reports_a_missing_config_map_or_stateful_set_as_degraded() {
-    let mut bench = Bench::new(valid(3));
-    bench.spec.suspend = true;
-    bench.observed.config_files.clear();
-    bench.check_degraded("ObjectsMissing", False);
-    bench.observed.voter_set = None;
-    bench.check_degraded("ObjectsMissing", False);
+    let mut fixture = Fixture::new(valid(3));
+    fixture.spec.suspend = true;
+    fixture.observed.config_files.clear();
+    fixture.check_degraded("ObjectsMissing", False);
+    fixture.observed.voter_set = None;
+    fixture.check_degraded("ObjectsMissing", False);
 }
 
 #[test]
 fn voter_with_a_terminating_pvc_is_restarted_unless_it_has_the_only_copy_of_the_data() {
-    let mut bench = Bench::new(valid(3));
-    bench.observed.terminating_claims = [1, 2, 3].map(|id| bench.spec.claim_of(id).into()).into();
-    bench.check_degraded("VolumesDeleted", False);
-    bench.spec.restarted_at = Some("now".to_owned());
-    assert_eq!(bench.next_restart(), Some(3));
+    let mut fixture = Fixture::new(valid(3));
+    fixture.observed.terminating_claims =
+        [1, 2, 3].map(|id| fixture.spec.claim_of(id).into()).into();
+    fixture.check_degraded("VolumesDeleted", False);
+    fixture.spec.restarted_at = Some("now".to_owned());
+    assert_eq!(fixture.next_restart(), Some(3));
     let mut single = healthy(&valid(1), 1).outdated(&[1]);
     assert!(plan(&valid(1), &single, now()).step.is_some());
     single.terminating_claims.push(valid(1).claim_of(1).into());
@@ -354,9 +355,9 @@ fn voter_with_a_terminating_pvc_is_restarted_unless_it_has_the_only_copy_of_the_
 
 #[test]
 fn exceeded_resource_quota_sets_degraded_and_disruption_safe_false() {
-    let mut bench = Bench::new(valid(3));
-    bench.observed.exceeded_quota = Some("pods=2".to_owned());
-    bench.check_degraded("QuotaExceeded", False);
+    let mut fixture = Fixture::new(valid(3));
+    fixture.observed.exceeded_quota = Some("pods=2".to_owned());
+    fixture.check_degraded("QuotaExceeded", False);
 }
 
 #[test]
@@ -364,7 +365,7 @@ fn unknown_config_key_is_reported_with_a_suggestion_without_setting_degraded() {
     let mut spec = valid(3);
     spec.config
         .insert("maxClientCnxn".to_owned(), "5".to_owned());
-    let plan = Bench::new(spec).reconcile();
+    let plan = Fixture::new(spec).reconcile();
     let degraded = condition(&plan, DEGRADED);
     assert_eq!(
         (degraded.status, degraded.reason.as_str()),
@@ -374,53 +375,54 @@ fn unknown_config_key_is_reported_with_a_suggestion_without_setting_degraded() {
 }
 
 /// Returns an ensemble whose voter 3 crashes with a new pod template, and the last template that worked.
-fn on_trial() -> (Bench, PodTemplateSpec) {
-    let mut bench = Bench::new(valid(3));
-    let proven = bench.template();
-    bench.set("snapCount", "777");
-    assert_eq!(bench.next_restart(), Some(3));
-    bench.recreate_crashing(3);
-    bench.reconcile();
-    (bench, proven)
+fn on_trial() -> (Fixture, PodTemplateSpec) {
+    let mut fixture = Fixture::new(valid(3));
+    let proven = fixture.template();
+    fixture.set("snapCount", "777");
+    assert_eq!(fixture.next_restart(), Some(3));
+    fixture.recreate_crashing(3);
+    fixture.reconcile();
+    (fixture, proven)
 }
 
 #[test]
 fn config_map_deleted_during_a_failing_rollout_is_rebuilt_with_the_last_good_settings() {
-    let (mut bench, proven) = on_trial();
-    let file = bench.file_of(1);
-    (bench.observed.config_files, bench.observed.proven) = Default::default();
-    assert_eq!(bench.next_restart(), None);
-    assert_eq!((bench.template(), bench.file_of(1)), (proven, file));
+    let (mut fixture, proven) = on_trial();
+    let file = fixture.file_of(1);
+    (fixture.observed.config_files, fixture.observed.proven) = Default::default();
+    assert_eq!(fixture.next_restart(), None);
+    assert_eq!((fixture.template(), fixture.file_of(1)), (proven, file));
 }
 
 #[test]
 fn fallback_to_the_last_good_pod_template_ends_on_request_or_when_that_template_crashes_too() {
-    let changes: [fn(&mut Bench); 2] = [|b| b.spec.skips_trial = true, |b| b.recreate_crashing(2)];
+    let changes: [fn(&mut Fixture); 2] =
+        [|b| b.spec.skips_trial = true, |b| b.recreate_crashing(2)];
     for change in changes {
-        let (mut bench, proven) = on_trial();
-        change(&mut bench);
-        bench.reconcile();
-        assert_ne!(bench.template(), proven);
+        let (mut fixture, proven) = on_trial();
+        change(&mut fixture);
+        fixture.reconcile();
+        assert_ne!(fixture.template(), proven);
     }
 }
 
 #[test]
 fn canary_rollout_waits_for_a_terminating_pod_only_until_its_deletion_is_overdue() {
     for (overdue_s, begins) in [(-20, false), (60, true)] {
-        let mut bench = Bench::new(valid(3));
-        let pod = bench.observed.voter_mut(2);
+        let mut fixture = Fixture::new(valid(3));
+        let pod = fixture.observed.voter_mut(2);
         (pod.terminating, pod.deletion_deadline) = (true, Some(seconds_ago(overdue_s)));
-        bench.spec.image = "bad".to_owned();
-        bench.reconcile();
-        assert_eq!(bench.reconcile().pins.trial.is_some(), begins);
+        fixture.spec.image = "bad".to_owned();
+        fixture.reconcile();
+        assert_eq!(fixture.reconcile().pins.trial.is_some(), begins);
     }
 }
 
 #[test]
 fn last_good_pod_template_is_forgotten_once_no_voter_runs_on_it() {
-    let (mut bench, _) = on_trial();
-    (1..=2).for_each(|id| bench.recreate_crashing(id));
-    assert_eq!(bench.reconcile().pins.proven, None);
+    let (mut fixture, _) = on_trial();
+    (1..=2).for_each(|id| fixture.recreate_crashing(id));
+    assert_eq!(fixture.reconcile().pins.proven, None);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::ensemble::model::volumes::MISSING_CLASS;
 const ROUNDS_MAX: u32 = 120;
 
 /// Number of rounds for which the administrator waits before acting on a message.
-const PATIENCE: u32 = 3;
+const ROUNDS_BEFORE_ACTING: u32 = 3;
 
 /// Carries out an instruction from a `Degraded` message. The second argument is the text after the instruction's key phrase.
 type Remedy = fn(&mut Walk, &str);
@@ -93,7 +93,9 @@ fn follow_advice(walk: &mut Walk) -> Vec<String> {
             panic!("{}", walk.world.explain(&violation));
         }
         let degraded = walk.world.cluster().condition("Degraded").clone();
-        if degraded["status"] == "False" && walk.world.with(|cluster, zab| cluster.rests(zab)) {
+        if degraded["status"] == "False"
+            && walk.world.with(|cluster, zab| cluster.is_converged(zab))
+        {
             return reasons;
         }
         unchanged = if degraded == last { unchanged + 1 } else { 0 };
@@ -102,7 +104,7 @@ fn follow_advice(walk: &mut Walk) -> Vec<String> {
             .iter()
             .filter_map(|(phrase, remedy)| Some((message.find(phrase)? + phrase.len(), remedy)));
         let first = found.min_by_key(|(end, _)| *end);
-        if let Some((end, remedy)) = first.filter(|_| unchanged == PATIENCE) {
+        if let Some((end, remedy)) = first.filter(|_| unchanged == ROUNDS_BEFORE_ACTING) {
             walk.world.record(format!("the user follows: {message}"));
             reasons.push(text(&degraded, "/reason").to_owned());
             remedy(walk, &message[end..]);

@@ -19,7 +19,7 @@ use crate::ensemble::observe::ENSEMBLE_ID_ANNOTATION;
 const ROUNDS_MAX: u32 = 100;
 
 /// Number of rounds without any action of the operator after which the user gives up.
-const PATIENCE: u32 = 12;
+const IDLE_ROUNDS_MAX: u32 = 12;
 
 /// Requests a forced recovery from the voter with the newest history. Abandons only unreachable voters that have no data, and
 /// non-voting servers whose history is newer.
@@ -259,7 +259,7 @@ impl Walk {
     /// Ends the faults, and waits until the ensemble has converged.
     pub(super) fn settle(&mut self) -> Result<(), String> {
         self.end_faults();
-        let (mut rested, mut idle_rounds) = (false, 0);
+        let (mut was_converged, mut idle_rounds) = (false, 0);
         for _ in 0..ROUNDS_MAX {
             let changes = self.world.cluster().checks.changes_by_operators;
             self.follow_remedies(idle_rounds == 3);
@@ -269,11 +269,11 @@ impl Walk {
             let has_acted = self.world.cluster().checks.changes_by_operators != changes;
             idle_rounds = if has_acted { 0 } else { idle_rounds + 1 };
             self.world.check()?;
-            let rests = self.world.with(|cluster, zab| cluster.rests(zab));
-            if std::mem::replace(&mut rested, rests) && rests {
+            let is_converged = self.world.with(|cluster, zab| cluster.is_converged(zab));
+            if std::mem::replace(&mut was_converged, is_converged) && is_converged {
                 return self.check_end_state();
             }
-            if idle_rounds == PATIENCE {
+            if idle_rounds == IDLE_ROUNDS_MAX {
                 break;
             }
         }

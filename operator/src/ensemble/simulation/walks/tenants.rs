@@ -316,7 +316,7 @@ impl Walk {
             .with(|cluster, zab| zab.tenants.note_consent(cluster));
         while self.world.resume_tenant() {}
         self.settle()?;
-        if !self.world.with(|cluster, zab| cluster.rests(zab)) {
+        if !self.world.with(|cluster, zab| cluster.is_converged(zab)) {
             return Ok(());
         }
         close_sessions(self);
