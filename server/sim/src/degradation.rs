@@ -146,7 +146,7 @@ impl World {
     }
 
     /// Picks the servers that a degradation affects: one, several or all.
-    fn draw_sick(&mut self, condition: &str) -> Vec<u8> {
+    fn draw_degraded(&mut self, condition: &str) -> Vec<u8> {
         let (mut sids, dice) = (self.sids(), &mut self.operation_dice);
         let (first, percent) = (dice.pick(&sids), dice.pick(&[0, 50, 100, 100]).unwrap_or(0));
         sids.retain(|sid| Some(*sid) == first || dice.percent(percent));
@@ -157,17 +157,21 @@ impl World {
     fn degrade(&mut self, conditions: &Conditions) {
         let sids = self.sids();
         self.cx.checks.counts.faults += 1;
-        for link in links_between(&self.draw_sick("delay"), &sids) {
+        for link in links_between(&self.draw_degraded("delay"), &sids) {
             self.cx.net.shape(link, Us::MAX).delay_us = conditions.delay_us;
         }
-        for link in links_between(&self.draw_sick("bandwidth"), &sids) {
+        for link in links_between(&self.draw_degraded("bandwidth"), &sids) {
             self.cx.net.shape(link, Us::MAX).bytes_per_s = conditions.bytes_per_s;
         }
-        for sid in self.draw_sick("flush time") {
+        for sid in self.draw_degraded("flush time") {
             self.cx.flush_us.insert(sid, conditions.flush_us);
         }
         let us = conditions.throttle_us;
-        for sid in self.draw_sick("CPU quota").into_iter().filter(|_| us > 0) {
+        for sid in self
+            .draw_degraded("CPU quota")
+            .into_iter()
+            .filter(|_| us > 0)
+        {
             let phase_us = self.operation_dice.between(0, us + QUOTA_US);
             self.cx.q.after(phase_us, Event::Throttle { sid, us });
         }

@@ -41,7 +41,7 @@ impl World {
                 self.damage_disk(sid, DOWN_MAX_US, empties)?;
             } else if self.cx.disk_dice.percent(40) {
                 let down_us = self.cx.disk_dice.between(10_000, DOWN_MAX_US);
-                self.stop_somehow(sid, down_us)?;
+                self.stop_randomly(sid, down_us)?;
             }
         }
         Ok(())
@@ -54,7 +54,7 @@ impl World {
         }
         for sid in self.sids() {
             let down_us = self.cx.disk_dice.log_uniform(10_000, DOWN_MAX_US);
-            self.stop_somehow(sid, down_us)?;
+            self.stop_randomly(sid, down_us)?;
         }
         let durability = &self.cx.checks.durability;
         let intact = self

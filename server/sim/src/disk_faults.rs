@@ -42,7 +42,7 @@ impl World {
             return Ok(());
         }
         let down_us = self.cx.disk_dice.log_uniform(10_000, down_max_us);
-        self.stop_somehow(sid, down_us)?;
+        self.stop_randomly(sid, down_us)?;
         self.check_copies()?;
         let (cx, Some(server)) = (&mut self.cx, self.servers.get_mut(&sid)) else {
             return Ok(());
@@ -90,15 +90,15 @@ impl World {
     }
 
     /// Ends the process of server `sid` by a clean stop, a kill or a power loss.
-    pub(crate) fn stop_somehow(&mut self, sid: u8, down_us: Us) -> CheckResult {
-        let way = self.cx.disk_dice.below(4);
-        if way < 2
+    pub(crate) fn stop_randomly(&mut self, sid: u8, down_us: Us) -> CheckResult {
+        let stop_kind = self.cx.disk_dice.below(4);
+        if stop_kind < 2
             && let Some(server) = self.servers.get_mut(&sid)
         {
             let result = server.drain_disk(&mut self.cx);
             self.handle_interrupt(sid, result)?;
         }
-        let crash = if way.is_multiple_of(2) {
+        let crash = if stop_kind.is_multiple_of(2) {
             Crash::Process
         } else {
             Crash::Power

@@ -273,7 +273,7 @@ async fn ensemble_restored_from_backup_continues_that_backup_only_with_explicit_
 }
 
 /// Keeps the agent `first` running backup passes until the competing pass `second` fails, and returns that error.
-async fn beside(
+async fn run_competing_pass(
     fake: &mut FakeEnsemble,
     first: &mut Archive,
     second: impl Future<Output = Result<(), BackupError>>,
@@ -305,7 +305,7 @@ async fn restored_ensemble_that_saw_original_agent_running_cannot_continue_backu
     let mut agent = slow_agent(&mut first, &bucket).await;
     let mut copy = copy_of(&bucket, Some("staging")).await;
     let mut second = copy.agent_with(&bucket.store(), None, AFTER_RESTORE).await;
-    let error = beside(&mut first, &mut agent, second.pass(&copy.observe())).await;
+    let error = run_competing_pass(&mut first, &mut agent, second.pass(&copy.observe())).await;
     assert!(matches!(error, BackupError::OtherAgent { .. }), "{error}");
     agent.close(None).await.unwrap();
     let second = copy.agent_with(&bucket.store(), None, AFTER_RESTORE).await;
@@ -334,7 +334,7 @@ async fn second_backup_agent_fails_while_first_is_running_and_takes_over_after_i
         .await
         .unwrap();
     let seen = fake.observe();
-    let error = beside(&mut fake, &mut first, second.pass(&seen))
+    let error = run_competing_pass(&mut fake, &mut first, second.pass(&seen))
         .await
         .to_string();
     assert!(

@@ -362,7 +362,7 @@ impl<'a> World<'a> {
             {
                 assert!(*zxid >= last.zxid, "{zxid} is older than {last:?}");
             }
-            self.judge(&target, restored);
+            self.check_restore(&target, restored);
             // An import from the server's directory has no agent timestamps, so it cannot detect a jump of the leader's clock.
             let is_checkable = !(self.has_clock_jumps && matches!(target, RestoreTarget::Time(_)));
             if self.fake.offline_at.is_none() && is_checkable && self.one_in(2) {
@@ -379,13 +379,13 @@ impl<'a> World<'a> {
             "{:?}",
             state.err()
         );
-        self.judge(
+        self.check_restore(
             &target,
             state.map(|db| (db.last_applied(), fingerprint(&db))),
         );
     }
 
-    fn judge(
+    fn check_restore(
         &mut self,
         target: &RestoreTarget,
         restored: Result<(Zxid, Fingerprint), BackupError>,

@@ -23,7 +23,7 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     entries.map(read).collect()
 }
 
-async fn back(store: &Store, target: RestoreTarget, to: &Path) -> (Restored, Database) {
+async fn restore_and_load(store: &Store, target: RestoreTarget, to: &Path) -> (Restored, Database) {
     (restore(origin(store), target, to).await.unwrap(), load(to))
 }
 
@@ -47,14 +47,14 @@ async fn every_state_restores_by_zxid_and_by_timestamp() {
             ("time", RestoreTarget::Time(time)),
         ] {
             let (restored, db) =
-                back(&store, target, &dir.path().join(format!("{how}-{zxid}"))).await;
+                restore_and_load(&store, target, &dir.path().join(format!("{how}-{zxid}"))).await;
             assert_eq!((restored.through, db.digest()), (zxid, digest), "{how}");
             assert_eq!(db.last_applied().epoch(), Epoch(1 + 65_536));
         }
     }
     let [once, again] = ["once", "again"].map(|name| dir.path().join(name));
-    back(&store, RestoreTarget::Newest, &once).await;
-    back(&store, RestoreTarget::Newest, &again).await;
+    restore_and_load(&store, RestoreTarget::Newest, &once).await;
+    restore_and_load(&store, RestoreTarget::Newest, &again).await;
     let [once, again] = [once, again].map(|dir| files(&dir.join("version-2")));
     assert_eq!(once, again);
     assert_eq!(
@@ -78,7 +78,8 @@ async fn a_restore_closes_sessions_and_frees_their_locks() {
     fake.commit(SESSION, create("/lock", CreateKind::Ephemeral, 0));
     fake.back_up(&mut agent).await;
     let dir = tempfile::tempdir().unwrap();
-    let (restored, db) = back(&store, RestoreTarget::Newest, &dir.path().join("a")).await;
+    let (restored, db) =
+        restore_and_load(&store, RestoreTarget::Newest, &dir.path().join("a")).await;
     assert_eq!(restored.sessions, 1);
     assert_eq!((db.session_count(), db.ephemeral_count()), (0, 0));
     assert_eq!(db.node_count() + 1, fake.db.node_count());

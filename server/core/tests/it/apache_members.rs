@@ -5,7 +5,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
 use crate::helpers::THREE;
-use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, older, z};
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, old_release, z};
 
 /// Runs for a second, and returns whether the server only asked for the votes of `round` without voting itself.
 /// The transport keeps only one message per peer.
@@ -19,7 +19,7 @@ fn only_polls(s: &mut ScriptedServer, round: Round) -> bool {
 #[test]
 fn vote_that_arrived_before_the_election_is_requested_again() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[older(1)]);
+    let links = s.lead(&[old_release(1)]);
     let vote = WireVote {
         leader: Some(Sid(1)),
         zxid: Some(Zxid::ZERO),
@@ -27,7 +27,7 @@ fn vote_that_arrived_before_the_election_is_requested_again() {
     };
     s.votes(Sid(1), ServerState::Looking, vote, Round(2));
     assert!(s.peer.status().serving);
-    s.breaks(links[0]);
+    s.close_link(links[0]);
     s.run(2 * SYNC_LIMIT * TICK_MS);
     assert!(s.peer.status().election.is_some());
 
@@ -38,8 +38,8 @@ fn vote_that_arrived_before_the_election_is_requested_again() {
     assert_eq!(own.vote.leader, Some(Sid(3)));
     s.votes(Sid(1), ServerState::Looking, own.vote, own.round);
     s.run(300);
-    let links = s.joined(&[older(1)], Zxid::ZERO);
-    s.serve(&links);
+    let links = s.connect_followers(&[old_release(1)], Zxid::ZERO);
+    s.finish_sync(&links);
     assert!(s.peer.status().serving);
 }
 
@@ -54,11 +54,11 @@ fn voters_that_are_not_known_to_run_apache_get_only_current_votes() {
 #[test]
 fn newleader_does_not_separate_a_proposal_from_its_commit() {
     let mut s = Setup::new(3, THREE).start();
-    let first = s.leads(&[older(2)]);
+    let first = s.lead(&[old_release(2)]);
     s.client();
-    let second = s.joined(&[older(1)], Zxid::ZERO);
+    let second = s.connect_followers(&[old_release(1)], Zxid::ZERO);
     s.ack(&first);
-    let sent = s.said_to(second[0]);
+    let sent = s.take_sent(second[0]);
     let is_in_order = matches!(
         sent[..],
         [
@@ -78,13 +78,13 @@ fn acknowledgements_of_a_diff_neither_end_nor_complete_the_synchronization() {
     setup.log = vec![z(1, 1), z(1, 2), z(1, 3)];
     let mut s = setup.start();
     s.all_agree();
-    let links = s.joined(&[older(1), older(2)], z(1, 1));
+    let links = s.connect_followers(&[old_release(1), old_release(2)], z(1, 1));
     for zxid in [z(1, 2), z(2, 0), z(1, 3)] {
-        s.hears(links[0], Packet::Ack(zxid));
+        s.receive(links[0], Packet::Ack(zxid));
     }
-    s.hears(links[1], Packet::Ack(z(1, 3)));
+    s.receive(links[1], Packet::Ack(z(1, 3)));
     assert!(!s.peer.status().serving);
-    s.hears(links[1], Packet::Ack(z(2, 0)));
+    s.receive(links[1], Packet::Ack(z(2, 0)));
     assert!(s.peer.status().serving);
     assert!(!links.iter().any(|link| s.has_closed(*link)));
 }

@@ -39,7 +39,7 @@ fn empty(sids: &[i64]) -> Cluster {
 fn formed(sids: &[i64]) -> Cluster {
     let mut c = empty(sids);
     for sid in sids {
-        c.form(*sid);
+        c.bootstrap(*sid);
     }
     c.run(LONG_MS);
     assert!(c.leader().is_some());
@@ -83,17 +83,17 @@ fn said(c: &Cluster, sid: i64, what: &str) -> bool {
 fn empty_ensemble_forms_once_a_quorum_is_told_to_bootstrap() {
     let mut c = empty(&[1, 2, 3]);
     assert_eq!(c.status(1).history, HistoryState::Lost);
-    c.form(1);
+    c.bootstrap(1);
     c.run(LONG_MS);
     assert!(said(&c, 1, "Bootstrapped") && c.status(1).has_vote);
     assert_eq!(c.leader(), None, "one of three");
-    c.form(2);
+    c.bootstrap(2);
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(2));
     // Server 3 gets its vote by synchronizing with the leader. Repeating the bootstrap on any server is harmless.
     assert!(c.status(3).has_vote && c.status(3).serving);
     for sid in [1, 2, 3] {
-        c.form(sid);
+        c.bootstrap(sid);
     }
     assert!(said(&c, 3, "Bootstrapped") && !c.trace.iter().any(|s| s.contains("BootstrapRefused")));
     assert_eq!(c.leader(), Some(2), "nobody is disturbed");
@@ -126,7 +126,7 @@ fn wiped_voter_does_not_count_for_elections_and_a_non_member_cannot_bootstrap() 
 
     stop(&mut c, &[1, 2, 3]);
     c.join(4, &list(&[1, 2, 3], 0));
-    c.form(4);
+    c.bootstrap(4);
     assert!(said(&c, 4, "not in the list of members"));
 }
 

@@ -206,7 +206,7 @@ fn superuser_can_write_the_multi_cluster_registry_node_at_the_memory_limit() {
         code(&mut c, conn, create(SITE_REGISTRY_PATH, 20_000)),
         REFUSED
     );
-    c.judge_by(1, super_is(&[SUPER]));
+    c.set_credentials(1, super_is(&[SUPER]));
     assert_eq!(code(&mut c, conn, auth("digest", "super:pw")), 0);
     assert_eq!(code(&mut c, conn, create(SITE_REGISTRY_PATH, 0)), 0);
     assert_eq!(code(&mut c, conn, set(SITE_REGISTRY_PATH, 20_000)), 0);

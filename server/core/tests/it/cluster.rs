@@ -157,7 +157,7 @@ pub(crate) struct Cluster {
     /// Client limits for members that start later.
     pub(crate) limits: zk_core::config::ClientLimits,
     /// The events received by the last client whose connect request got no response.
-    pub(crate) turned_away: Vec<ClientEvent>,
+    pub(crate) refused_connect: Vec<ClientEvent>,
     /// Whether the test expects digest mismatches between members.
     pub(crate) may_differ: bool,
     /// Paused members, each with the inputs that have queued up for it.
@@ -216,7 +216,7 @@ impl Cluster {
             sync_limit: 2,
             heartbeat_timeout_ms: zk_core::config::HEARTBEAT_TIMEOUT_MS,
             limits: zk_core::config::ClientLimits::default(),
-            turned_away: Vec::new(),
+            refused_connect: Vec::new(),
             may_differ: false,
             paused: BTreeMap::new(),
         }
@@ -616,13 +616,13 @@ impl Cluster {
     }
 
     /// Bootstraps a server with an empty disk.
-    pub(crate) fn form(&mut self, sid: i64) {
+    pub(crate) fn bootstrap(&mut self, sid: i64) {
         self.give(Sid(sid), Input::Bootstrap);
         self.settle();
     }
 
     /// Replaces the credentials with which server `sid` authenticates clients.
-    pub(crate) fn judge_by(&mut self, sid: i64, credentials: Credentials) {
+    pub(crate) fn set_credentials(&mut self, sid: i64, credentials: Credentials) {
         self.give(Sid(sid), Input::Credentials(Box::new(credentials)));
         self.settle();
     }

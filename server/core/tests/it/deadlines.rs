@@ -32,7 +32,7 @@ fn a_follower_that_is_silent_or_does_not_acknowledge_is_dropped_at_sync_limit() 
 #[test]
 fn digest_comparison_without_a_quorum_times_out_at_sync_limit() {
     let (mut s, [one, _]) = three();
-    s.hears(one, Packet::Comparison(ComparisonPacket::Differs));
+    s.receive(one, Packet::Comparison(ComparisonPacket::Differs));
     s.run(SYNC_MS - 1);
     assert_eq!(s.reported("NoDigestQuorum"), 0);
     s.now_ms += 1;

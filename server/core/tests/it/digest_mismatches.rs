@@ -117,8 +117,8 @@ fn server_with_a_minority_digest_serves_no_clients_until_resynchronized() {
     c.connect(1, None);
     assert!(!c.status(1).read_only);
     c.wants_read_only = false;
-    c.back(2);
-    c.back(3);
+    c.end_cut_off(2);
+    c.end_cut_off(3);
     c.run(10_000);
     assert!(ask(&mut c, 1, exists("/b", false)).len() == 1 && has(&data(&mut c, 1), RIGHT));
 }
@@ -150,7 +150,7 @@ fn server_with_a_minority_digest_restarted_before_resync_does_not_serve_its_old_
         c.run(5000);
         assert!(!c.status(wrong).serving && !c.status(wrong).has_vote);
         for other in others {
-            c.back(other);
+            c.end_cut_off(other);
         }
         c.run(10_000);
         // The data is repaired although no client has written anything since.

@@ -23,7 +23,7 @@ fn offers(s: &mut ScriptedServer, link: LinkId) -> Vec<Zxid> {
         };
         Some(zxid)
     };
-    s.said_to(link).into_iter().filter_map(offer).collect()
+    s.take_sent(link).into_iter().filter_map(offer).collect()
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn early_commit_is_offered_only_if_both_servers_enable_it() {
         let mut setup = Setup::new(3, THREE);
         setup.config.early_commit = is_enabled;
         let mut s = setup.start();
-        let links = s.leads(&[willing(1), process(2, 1)]);
+        let links = s.lead(&[willing(1), process(2, 1)]);
         s.client();
         assert_eq!(offers(&mut s, links[0]), expected);
         assert_eq!(offers(&mut s, links[1]), []);
@@ -43,7 +43,7 @@ fn early_commit_is_offered_only_if_both_servers_enable_it() {
 fn early_commit_is_offered_only_to_a_follower_whose_weight_completes_a_quorum() {
     let members = format!("{THREE}\ngroup.1=1:2:3\nweight.1=3\nweight.2=1\nweight.3=1");
     let mut s = Setup::new(3, &members).start();
-    let links = s.leads(&[willing(1), willing(2)]);
+    let links = s.lead(&[willing(1), willing(2)]);
     s.client();
     assert_eq!(offers(&mut s, links[0]), [z(1, 1)]);
     assert_eq!(offers(&mut s, links[1]), []);
@@ -63,15 +63,18 @@ fn no_early_commit_is_offered_while_a_reconfiguration_is_proposed() {
 #[test]
 fn digest_comparison_stops_the_offers_and_waits_for_their_commit() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[willing(1), willing(2)]);
+    let links = s.lead(&[willing(1), willing(2)]);
     let ask = Packet::Comparison(ComparisonPacket::Ask);
     s.client();
     assert_eq!(offers(&mut s, links[0]), [z(1, 1)]);
-    s.hears(links[1], Packet::Comparison(ComparisonPacket::Differs));
+    s.receive(links[1], Packet::Comparison(ComparisonPacket::Differs));
     s.client();
-    assert!(matches!(s.said_to(links[0])[..], [Packet::Proposal { .. }]));
-    s.hears(links[1], Packet::Ack(z(1, 1)));
-    assert_eq!(s.said_to(links[0]), [Packet::Commit(z(1, 1)), ask]);
+    assert!(matches!(
+        s.take_sent(links[0])[..],
+        [Packet::Proposal { .. }]
+    ));
+    s.receive(links[1], Packet::Ack(z(1, 1)));
+    assert_eq!(s.take_sent(links[0]), [Packet::Commit(z(1, 1)), ask]);
     s.client();
     assert_eq!(offers(&mut s, links[0]), [z(1, 3)]);
 }
@@ -86,18 +89,18 @@ fn returning_follower_is_synchronized_up_to_its_last_offer_and_gets_each_commit_
         (Zxid::ZERO, Packet::Snap(z(1, 3)), &[]),
     ] {
         let mut s = Setup::new(3, THREE).start();
-        let links = s.leads(&[willing(1), willing(2)]);
+        let links = s.lead(&[willing(1), willing(2)]);
         s.client();
         s.ack(&links);
         s.client();
         s.client();
-        s.breaks(links[0]);
+        s.close_link(links[0]);
         s.client();
-        let link = s.joined(&[willing(1)], last)[0];
-        s.serve(&[link]);
+        let link = s.connect_followers(&[willing(1)], last)[0];
+        s.finish_sync(&[link]);
         assert_eq!(s.peer.status().zxid_committed, z(1, 3), "{last}");
         s.ack(&[link]);
-        let said = s.said_to(link);
+        let said = s.take_sent(link);
         assert!(said.contains(&first), "{last}: {said:?}");
         let commits: Vec<_> = said
             .into_iter()

@@ -38,7 +38,7 @@ fn accept_loss(c: &mut Cluster, sid: i64) {
 }
 
 /// Returns a stopped ensemble in which only server 3 has `/tail`, and servers 1 and 2 have written `/b` in epoch 2.
-fn parted() -> Cluster {
+fn with_uncommitted_tail() -> Cluster {
     let mut c = three();
     assert_eq!(ask(&mut c, 1, create("/a", 0)), 0);
     let (conn, _) = c.connect(3, None);
@@ -60,7 +60,7 @@ fn parted() -> Cluster {
 
 #[test]
 fn ensemble_continues_from_the_survivors_history_after_forced_recovery() {
-    let mut c = parted();
+    let mut c = with_uncommitted_tail();
     c.auth.skip_acl = true;
     c.set_file(FORCED);
     c.start(3);
@@ -103,7 +103,7 @@ fn ensemble_continues_from_the_survivors_history_after_forced_recovery() {
 
 #[test]
 fn stale_looking_member_adopts_the_forced_config_from_the_leader() {
-    let mut c = parted();
+    let mut c = with_uncommitted_tail();
     let before = c.disk(1);
     c.start(1);
     c.run(LONG_MS);

@@ -8,10 +8,10 @@ use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, three, write};
 
 fn step_downs(c: &Cluster, sid: i64) -> usize {
-    let is_it = |event: &PeerEvent| matches!(event, PeerEvent::DiskTooSlow { .. });
+    let is_step_down = |event: &PeerEvent| matches!(event, PeerEvent::DiskTooSlow { .. });
     c.events
         .iter()
-        .filter(|(at, event)| *at == sid && is_it(event))
+        .filter(|(at, event)| *at == sid && is_step_down(event))
         .count()
 }
 

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::helpers::{THREE, create, exists};
 
 /// Starts three servers with a `syncLimit` of ten seconds, so that only heartbeats can detect a failure quickly.
-fn patient(heartbeat_timeout_ms: u64) -> Cluster {
+fn with_heartbeats(heartbeat_timeout_ms: u64) -> Cluster {
     let mut c = Cluster::new(THREE);
     c.sync_limit = 10;
     c.heartbeat_timeout_ms = heartbeat_timeout_ms;
@@ -21,7 +21,7 @@ fn patient(heartbeat_timeout_ms: u64) -> Cluster {
 
 #[test]
 fn leader_detects_quorum_loss_by_heartbeat_timeout_and_refuses_new_clients() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     c.pause(1);
     c.run(5000);
     assert_eq!(c.leader(), Some(3), "a quorum is left");
@@ -32,7 +32,7 @@ fn leader_detects_quorum_loss_by_heartbeat_timeout_and_refuses_new_clients() {
     c.run(1000);
     c.connect(3, None);
     assert_eq!(
-        c.turned_away,
+        c.refused_connect,
         [crate::cluster::ClientEvent::Closed(
             "this leader has lost its quorum"
         )]
@@ -48,7 +48,7 @@ fn leader_detects_quorum_loss_by_heartbeat_timeout_and_refuses_new_clients() {
 
 #[test]
 fn dead_session_expires_although_every_leader_pauses_beyond_the_heartbeat_timeout() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     c.session_timeout_ms = 20_000;
     let (holder, _) = c.connect(1, None);
     c.send(1, holder, 1, create("/lock", 1));
@@ -66,7 +66,7 @@ fn dead_session_expires_although_every_leader_pauses_beyond_the_heartbeat_timeou
 
 #[test]
 fn without_heartbeats_a_silent_leader_is_replaced_only_after_sync_limit() {
-    let mut c = patient(0);
+    let mut c = with_heartbeats(0);
     c.pause(3);
     c.run(8000);
     assert_eq!(c.status(1).leader.map(|sid| sid.0), Some(3));
@@ -76,7 +76,7 @@ fn without_heartbeats_a_silent_leader_is_replaced_only_after_sync_limit() {
 
 #[test]
 fn pause_shorter_than_the_heartbeat_timeout_causes_no_election() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     for sid in [1, 2, 3, 3, 2, 1] {
         c.pause(sid);
         c.run(1500);
@@ -89,7 +89,7 @@ fn pause_shorter_than_the_heartbeat_timeout_causes_no_election() {
 
 #[test]
 fn only_the_time_with_a_quorum_counts_against_a_session_also_across_repeated_losses() {
-    let mut c = patient(1000);
+    let mut c = with_heartbeats(1000);
     c.kill(2);
     c.session_timeout_ms = 4000;
     let (holder, _) = c.connect(3, None);
@@ -110,7 +110,7 @@ fn only_the_time_with_a_quorum_counts_against_a_session_also_across_repeated_los
 
 #[test]
 fn simultaneous_pause_of_all_servers_causes_no_election() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     for ms in [3000, 30_000, 300_000] {
         c.stall(ms);
         c.run(3000);
@@ -120,7 +120,7 @@ fn simultaneous_pause_of_all_servers_causes_no_election() {
 
 #[test]
 fn leader_deposed_during_a_pause_serves_no_stale_read_after_a_sync() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     let sync = || Request::Sync {
         path: Some("/".into()),
     };
@@ -147,7 +147,7 @@ fn leader_deposed_during_a_pause_serves_no_stale_read_after_a_sync() {
 
 #[test]
 fn a_silent_follower_keeps_its_link_and_its_writes_until_the_sync_limit() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     let (conn, _) = c.connect(1, None);
     c.begin_to_send(1, conn, [(1, create("/a", 0))]);
     c.pause(1);
@@ -161,7 +161,7 @@ fn a_silent_follower_keeps_its_link_and_its_writes_until_the_sync_limit() {
 #[test]
 fn no_server_gives_up_its_role_if_no_other_leader_can_be_elected() {
     for silent in [1, 3] {
-        let mut c = patient(2000);
+        let mut c = with_heartbeats(2000);
         c.kill(2);
         c.pause(silent);
         c.run(8000);
@@ -173,7 +173,7 @@ fn no_server_gives_up_its_role_if_no_other_leader_can_be_elected() {
 
 #[test]
 fn no_session_expires_while_the_leader_refuses_reconnects() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     let (_, session) = c.connect(3, None);
     (1..=2).for_each(|sid| c.pause(sid));
     c.run(8500);
@@ -184,7 +184,7 @@ fn no_session_expires_while_the_leader_refuses_reconnects() {
 
 #[test]
 fn a_leader_that_sends_but_hears_nothing_is_replaced_in_about_two_seconds() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     c.deaf = Some(3);
     c.run(2500);
     assert_eq!(c.leader(), Some(2));
@@ -192,7 +192,7 @@ fn a_leader_that_sends_but_hears_nothing_is_replaced_in_about_two_seconds() {
 
 #[test]
 fn leader_that_stops_receiving_before_the_first_heartbeat_is_replaced_in_two_seconds() {
-    let mut c = patient(2000);
+    let mut c = with_heartbeats(2000);
     c.power_fails(&[1, 2, 3]);
     (1..=3).for_each(|sid| c.boot(sid));
     c.run_until(|c| c.status(3).learners.iter().filter(|l| l.synced).count() == 2);

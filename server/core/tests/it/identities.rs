@@ -310,10 +310,10 @@ fn super_digest_rotation_revokes_the_old_and_accepts_the_new_on_live_connections
     );
     assert_eq!(c.headers(conn), [(-4, 0), (1, 0), (2, 0)]);
     // During a rotation, both the old and the new superuser digest are valid.
-    c.judge_by(follower, super_is(&[SUPER, U]));
+    c.set_credentials(follower, super_is(&[SUPER, U]));
     c.send_all(follower, conn, [(3, set("/a")), (4, get("/a", false))]);
     assert_eq!(c.headers(conn), [(3, 0), (4, 0)]);
-    c.judge_by(follower, super_is(&[U]));
+    c.set_credentials(follower, super_is(&[U]));
     c.send_all(
         follower,
         conn,

@@ -7,7 +7,7 @@ use zk_wire::quorum::{Heartbeat, Packet};
 
 use crate::cluster::Cluster;
 use crate::helpers::{THREE, create};
-use crate::learner::{learns, new_leader, says};
+use crate::learner::{new_leader, says, start_learner};
 use crate::scripted::{ScriptedServer, Setup, no_change, z};
 
 fn members() -> String {
@@ -19,7 +19,7 @@ fn observer(local_sessions: bool) -> (ScriptedServer, LinkId) {
     let mut setup = Setup::new(4, &members());
     setup.config.session_timeout_max_ms = 20_000;
     setup.config.session_modes.local = local_sessions;
-    let (mut s, link) = learns(setup, 1);
+    let (mut s, link) = start_learner(setup, 1);
     says(
         &mut s,
         link,
@@ -107,7 +107,7 @@ fn server_with_a_stalled_disk_reports_degraded_health_only_as_a_voter_while_othe
 fn learner_that_misses_leader_heartbeats_reports_degraded_health() {
     let mut setup = Setup::new(1, THREE);
     setup.config.heartbeat_timeout_ms = 500;
-    let (mut s, link) = learns(setup, 1);
+    let (mut s, link) = start_learner(setup, 1);
     let beat = Packet::Heartbeat(Heartbeat {
         stamp: 1,
         interval_ms: 50,

@@ -33,25 +33,25 @@ fn uncommitted_proposal_is_committed_when_its_leader_is_reelected() {
 #[test]
 fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(1)]);
+    let links = s.lead(&[info(1)]);
     let client = s.client();
     s.ack(&links);
     s.run(6000);
-    s.breaks(links[0]);
+    s.close_link(links[0]);
     s.run(1000);
     let rejoins = |s: &mut ScriptedServer| {
         // The server has failed to lead, so it votes only after the others have failed to elect a leader without it.
         s.all_agree();
         s.run(1000);
         s.all_agree();
-        let link = s.connects();
-        s.hears(link, Packet::FollowerInfo(process(1, 1)));
+        let link = s.accept_link();
+        s.receive(link, Packet::FollowerInfo(process(1, 1)));
         let complete_since = Some(Epoch(1));
-        s.hears(
+        s.receive(
             link,
             Packet::Sessions(SessionPacket::MovesEnd { complete_since }),
         );
-        s.has(link, s.peer.status().zxid_logged);
+        s.ack_epoch(link, s.peer.status().zxid_logged);
         link
     };
     rejoins(&mut s);
@@ -62,7 +62,7 @@ fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     // Nobody acknowledges NEWLEADER within initLimit.
     s.run(5000);
     let link = rejoins(&mut s);
-    s.serve(&[link]);
+    s.finish_sync(&[link]);
     assert_eq!(s.peer.status().epoch.0, 3);
     s.answers(client);
     s.asks(client, 1, exists("/", false));
@@ -94,11 +94,11 @@ fn leader_status_reports_outstanding_proposals_pending_syncs_and_learner_lag() {
         "{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888\nserver.6=f:2888:3888:observer"
     );
     let mut s = Setup::new(3, &text).start();
-    let links = s.leads(&[info(1), info(2), info(4)]);
-    let observer = s.connects();
-    s.hears(observer, Packet::ObserverInfo(info(6)));
-    s.has(observer, Zxid::ZERO);
-    s.serve(&[observer]);
+    let links = s.lead(&[info(1), info(2), info(4)]);
+    let observer = s.accept_link();
+    s.receive(observer, Packet::ObserverInfo(info(6)));
+    s.ack_epoch(observer, Zxid::ZERO);
+    s.finish_sync(&[observer]);
     let client = s.client();
     s.ack(&links);
     s.now_ms = 100;
@@ -109,7 +109,7 @@ fn leader_status_reports_outstanding_proposals_pending_syncs_and_learner_lag() {
         let path = Some("/".to_owned());
         s.asks(client, xid, Request::Sync { path });
     }
-    s.hears(links[0], Packet::Ack(z(1, 2)));
+    s.receive(links[0], Packet::Ack(z(1, 2)));
     let under_way = |s: &ScriptedServer| {
         let status = s.peer.status();
         let counts = (status.proposals_outstanding, status.pending_syncs);
@@ -123,14 +123,14 @@ fn leader_status_reports_outstanding_proposals_pending_syncs_and_learner_lag() {
     let since = Some(Mono::from_ms(100));
     assert_eq!(lags, [(2, 2, since), (3, 3, since), (0, 0, None)]);
 
-    s.hears(links[1], Packet::Ack(z(1, 2)));
+    s.receive(links[1], Packet::Ack(z(1, 2)));
     assert_eq!(
         under_way(&s),
         (z(1, 2), (2, 2)),
         "syncs wait for all before them"
     );
     s.now_ms = 200;
-    s.joined(&[info(5)], Zxid::ZERO);
+    s.connect_followers(&[info(5)], Zxid::ZERO);
     let joins = learner(&s, 5);
     assert_eq!(
         (joins.synced, joins.waits_since),
@@ -145,7 +145,7 @@ fn leader_status_reports_outstanding_proposals_pending_syncs_and_learner_lag() {
 fn follower_lag_start_time_is_accurate_to_a_32nd_of_sync_limit() {
     const STEP_MS: u64 = 20;
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(1), info(2)]);
+    let links = s.lead(&[info(1), info(2)]);
     let client = s.client();
     s.ack(&links);
     for n in 1..=95 {
@@ -157,7 +157,7 @@ fn follower_lag_start_time_is_accurate_to_a_32nd_of_sync_limit() {
         );
     }
     // The `createSession` was the first transaction, so this acknowledges the first 70 creates.
-    s.hears(links[0], Packet::Ack(z(1, 71)));
+    s.receive(links[0], Packet::Ack(z(1, 71)));
     let oldest = Mono::from_ms(71 * STEP_MS);
     let since = learner(&s, 1).waits_since.unwrap();
     let precision_ms = SYNC_LIMIT * TICK_MS / 32;
@@ -170,7 +170,7 @@ fn follower_lag_start_time_is_accurate_to_a_32nd_of_sync_limit() {
 #[test]
 fn leader_session_report_lists_sessions_by_expiry_deadline() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(1)]);
+    let links = s.lead(&[info(1)]);
     s.client();
     s.ack(&links);
     let sessions: Vec<_> = s
@@ -199,7 +199,7 @@ fn epoch_rolls_over_at_the_configured_zxid_counter() {
     let mut setup = Setup::new(3, THREE);
     setup.config.roll_over_at = 3;
     let mut s = setup.start();
-    let links = s.leads(&[info(1), info(2)]);
+    let links = s.lead(&[info(1), info(2)]);
     let client = s.client();
     for (counter, over) in [(1, 0), (2, 0), (3, 1)] {
         s.ack(&links);

@@ -39,7 +39,7 @@ fn is_proposal(input: &Input) -> bool {
 
 /// Breaks the link of learner `sid` now, and checks that it enters the next election with the last zxid that is on its disk.
 #[track_caller]
-fn breaks(c: &mut Cluster, sid: i64) {
+fn break_link(c: &mut Cluster, sid: i64) {
     c.link_breaks(sid);
     let before = c.trace.len();
     let looks = format!("{sid} is Looking, election, leader nobody");
@@ -54,7 +54,7 @@ fn interrupted_snap_sync_leaves_the_in_memory_database_unchanged() {
     let before = state(&c);
     c.run_until(|c| is_new_leader(c.next()));
     assert!(c.trace.iter().any(|line| line.contains("says SNAP")));
-    breaks(&mut c, 1);
+    break_link(&mut c, 1);
     assert_eq!(state(&c), before);
     c.run(1000);
     let digests = [1, 3].map(|sid| c.status(sid).digest);
@@ -78,7 +78,7 @@ fn trunc_that_completes_after_the_link_broke_also_applies_in_memory() {
     c.boot(3);
     c.run_until(|c| matches!(c.next(), Some((3, Input::Truncated { .. }))));
     assert!(c.status(3).zxid_logged == tail && c.durable(3) < tail);
-    breaks(&mut c, 3);
+    break_link(&mut c, 3);
     c.run(1000);
     assert_eq!(c.status(3).digest, c.status(2).digest);
 }

@@ -10,7 +10,7 @@ use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use crate::helpers::{THREE, create};
 use crate::scripted::{
-    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, no_change, older, z,
+    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, no_change, old_release, z,
 };
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
@@ -24,7 +24,7 @@ pub(crate) fn sync() -> Request {
 /// Returns server 3 as the leader of two scripted followers, and their links.
 pub(crate) fn three() -> (ScriptedServer, [LinkId; 2]) {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(1), info(2)]);
+    let links = s.lead(&[info(1), info(2)]);
     (s, links.try_into().unwrap())
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn proposes(
     let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
     setup.config.auth.skip_acl = true;
     let mut s = setup.start();
-    let links = s.leads(followers);
+    let links = s.lead(followers);
     let client = s.client();
     s.ack(&links);
     let change = ReconfigRequest {
@@ -66,9 +66,9 @@ pub(crate) fn proposals(said: &[Packet]) -> Vec<Zxid> {
 fn leader_disconnects_a_voter_with_a_newer_history_before_sync() {
     let mut s = Setup::new(3, THREE).start();
     s.all_agree();
-    let links = s.joined(&[info(1)], z(1, 9));
+    let links = s.connect_followers(&[info(1)], z(1, 9));
     assert!(s.has_closed(links[0]));
-    let said = s.said_to(links[0]);
+    let said = s.take_sent(links[0]);
     assert_eq!(
         said,
         [Packet::LeaderInfo(Epoch(1))],
@@ -79,7 +79,7 @@ fn leader_disconnects_a_voter_with_a_newer_history_before_sync() {
 #[test]
 fn learner_with_the_leaders_id_a_newer_config_or_an_implausible_epoch_is_dropped() {
     let mut s = Setup::new(3, &format!("{THREE}\nversion=5")).start();
-    s.leads(&[info(1), info(2)]);
+    s.lead(&[info(1), info(2)]);
     let strange = [
         info(3),
         LearnerInfo {
@@ -92,27 +92,27 @@ fn learner_with_the_leaders_id_a_newer_config_or_an_implausible_epoch_is_dropped
         },
     ];
     for info in strange {
-        let link = s.connects();
-        s.hears(link, Packet::FollowerInfo(info.clone()));
+        let link = s.accept_link();
+        s.receive(link, Packet::FollowerInfo(info.clone()));
         assert!(s.has_closed(link), "{info:?}");
     }
     for config_version in [4, 5] {
-        let link = s.connects();
+        let link = s.accept_link();
         let info = LearnerInfo {
             config_version,
             ..info(7)
         };
-        s.hears(link, Packet::FollowerInfo(info));
-        assert_eq!(s.said_to(link), [Packet::LeaderInfo(Epoch(1))]);
+        s.receive(link, Packet::FollowerInfo(info));
+        assert_eq!(s.take_sent(link), [Packet::LeaderInfo(Epoch(1))]);
     }
 }
 
 #[test]
 fn stalled_learner_handshake_is_closed_after_init_limit_plus_sync_limit() {
     let (mut s, serving) = three();
-    let mute = s.connects();
-    let stuck = s.connects();
-    s.hears(stuck, Packet::FollowerInfo(info(7)));
+    let mute = s.accept_link();
+    let stuck = s.accept_link();
+    s.receive(stuck, Packet::FollowerInfo(info(7)));
     s.run((INIT_LIMIT + SYNC_LIMIT) * TICK_MS - 1);
     assert_eq!(s.closed, []);
     s.run(TICK_MS);
@@ -124,7 +124,7 @@ fn stalled_learner_handshake_is_closed_after_init_limit_plus_sync_limit() {
 fn learners_are_pinged_twice_per_tick_regardless_of_timer_frequency() {
     let (mut s, [one, _]) = three();
     s.run(TICK_MS);
-    s.said_to(one);
+    s.take_sent(one);
     for _ in 0..40 {
         s.now_ms += TICK_MS / 20;
         s.give(Input::Tick);
@@ -135,14 +135,14 @@ fn learners_are_pinged_twice_per_tick_regardless_of_timer_frequency() {
 #[test]
 fn learner_still_in_its_handshake_does_not_confirm_the_quorum_for_a_sync() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(2)]);
+    let links = s.lead(&[info(2)]);
     let client = s.client();
     s.ack(&links);
     s.answers(client);
     s.mute.extend(links);
     // A learner that is still in its handshake may have followed another leader until now.
-    let link = s.connects();
-    s.hears(link, Packet::FollowerInfo(info(1)));
+    let link = s.accept_link();
+    s.receive(link, Packet::FollowerInfo(info(1)));
     s.asks(client, 1, sync());
     assert_eq!(s.answers(client), []);
 }
@@ -159,7 +159,7 @@ fn zxids(of: &[(u32, u32)]) -> Vec<Zxid> {
 /// Checks that a learner whose log ends at `last` is synchronized by the method `how` with the transactions `by`.
 /// The leader has the last `in_memory` entries of [`LOG`] in memory, and a read of its log returns `on_disk`.
 #[track_caller]
-fn in_sync(
+fn check_sync(
     in_memory: usize,
     last: (u32, u32),
     on_disk: Option<&[(u32, u32)]>,
@@ -170,26 +170,30 @@ fn in_sync(
     setup.config.history.len = in_memory;
     setup.log = zxids(&LOG);
     let mut s = setup.start();
-    s.leads(&[info(2)]);
-    let link = s.joined(&[info(1)], z(last.0, last.1))[0];
+    s.lead(&[info(2)]);
+    let link = s.connect_followers(&[info(1)], z(last.0, last.1))[0];
     if let Some(on_disk) = on_disk {
-        let Some(DiskOp::ReadLog { after, .. }) = s.asked_of_disk() else {
+        let Some(DiskOp::ReadLog { after, .. }) = s.pending_disk_op() else {
             panic!("the log is not read");
         };
         assert_eq!(*after, z(last.0, last.1));
-        assert_eq!(s.said_to(link), [Packet::LeaderInfo(Epoch(3))], "it waits");
+        assert_eq!(
+            s.take_sent(link),
+            [Packet::LeaderInfo(Epoch(3))],
+            "it waits"
+        );
         let last = z(last.0, last.1);
         let has = zxids(&LOG).into_iter().filter(|zxid| *zxid <= last);
         let common = has.max().unwrap();
         let entries = zxids(on_disk).into_iter().map(no_change).collect();
-        s.disk_answers(|seq| Input::LogRead {
+        s.complete_disk_op(|seq| Input::LogRead {
             seq,
             link,
             found: Some((common, entries)),
         });
     }
-    assert!(s.asked_of_disk().is_none());
-    let said = s.said_to(link);
+    assert!(s.pending_disk_op().is_none());
+    let said = s.take_sent(link);
     assert_eq!(proposals(&said), zxids(by));
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     let synchronized =
@@ -200,22 +204,22 @@ fn in_sync(
 #[test]
 fn diff_from_the_log_falls_back_to_snap_if_a_gap_precedes_the_in_memory_history() {
     let behind = &LOG[2..];
-    in_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
-    in_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
+    check_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
+    check_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
     // The in-memory history has advanced since the log was read. This leaves a gap within an epoch, or at the start of the next.
-    in_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
-    in_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
-    in_sync(3, (1, 2), Some(&[]), "SNAP", &[]);
+    check_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
+    check_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
+    check_sync(3, (1, 2), Some(&[]), "SNAP", &[]);
 }
 
 #[test]
 fn log_is_read_for_sync_only_if_memory_is_insufficient_and_no_snap_is_requested() {
-    in_sync(3, (2, 1), None, "DIFF", &[(2, 2)]);
+    check_sync(3, (2, 1), None, "DIFF", &[(2, 2)]);
     // Zxid 0 requests a snapshot. Zxid 1:9 is not in the leader's history, so that learner must truncate.
-    in_sync(3, (0, 0), None, "SNAP", &[]);
-    in_sync(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
-    in_sync(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
-    in_sync(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+    check_sync(3, (0, 0), None, "SNAP", &[]);
+    check_sync(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
+    check_sync(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+    check_sync(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
 }
 
 /// Takes the leadership transfer packets that the leader has sent on `link`.
@@ -227,10 +231,10 @@ fn transfers(s: &mut ScriptedServer, link: LinkId) -> Vec<TransferPacket> {
             None
         }
     };
-    s.said_to(link).into_iter().filter_map(step).collect()
+    s.take_sent(link).into_iter().filter_map(step).collect()
 }
 
-fn passes_on(s: &mut ScriptedServer, to: i64) {
+fn request_transfer(s: &mut ScriptedServer, to: i64) {
     s.give(Input::Transfer {
         to: Some(Sid(to)),
         timeout_ms: TICK_MS,
@@ -246,19 +250,19 @@ fn leadership_is_offered_once_the_successor_caught_up_and_writes_wait_for_its_re
     s.asks(client, 1, create("/a", 0));
     s.ack(&[one]);
     assert_eq!(s.answers(client), [(1, 0)], "committed");
-    passes_on(&mut s, 2);
+    request_transfer(&mut s, 2);
     assert_eq!(transfers(&mut s, two), [], "it does not have that yet");
     s.asks(client, 2, sync());
     assert_eq!(s.answers(client), [(2, 0)], "nothing waits");
-    s.said_to(one);
+    s.take_sent(one);
     s.asks(client, 3, create("/b", 0));
     s.asks(client, 4, sync());
-    assert_eq!(proposals(&s.said_to(one)), []);
+    assert_eq!(proposals(&s.take_sent(one)), []);
     s.ack(&[two]);
     let last = s.peer.status().zxid_logged;
     assert_eq!(transfers(&mut s, two), [TransferPacket::Offer(last)]);
     for answer in [TransferPacket::Refused, TransferPacket::Accepted] {
-        s.hears(one, Packet::Transfer(answer));
+        s.receive(one, Packet::Transfer(answer));
         assert_eq!(
             s.reported("TransferFailed") + s.reported("Transferred"),
             0,
@@ -266,7 +270,7 @@ fn leadership_is_offered_once_the_successor_caught_up_and_writes_wait_for_its_re
         );
     }
     assert_eq!(s.answers(client), []);
-    s.hears(two, Packet::Transfer(TransferPacket::Refused));
+    s.receive(two, Packet::Transfer(TransferPacket::Refused));
     assert_eq!(s.reported("TransferFailed"), 1);
     s.ack(&[one]);
     assert_eq!(s.answers(client), [(3, 0), (4, 0)], "it leads on");
@@ -276,10 +280,10 @@ fn leadership_is_offered_once_the_successor_caught_up_and_writes_wait_for_its_re
 fn leadership_is_not_offered_while_a_proposal_is_uncommitted() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     let mut s = Setup::new(3, &five).start();
-    let links = s.leads(&[info(1), info(2), info(4)]);
+    let links = s.lead(&[info(1), info(2), info(4)]);
     s.client();
     s.ack(&links[1..2]);
-    passes_on(&mut s, 2);
+    request_transfer(&mut s, 2);
     assert_eq!(transfers(&mut s, links[1]), [], "two of five have it");
     s.ack(&links[2..]);
     assert_eq!(transfers(&mut s, links[1]).len(), 1);
@@ -288,25 +292,25 @@ fn leadership_is_not_offered_while_a_proposal_is_uncommitted() {
 #[test]
 fn the_leadership_can_be_transferred_before_anything_is_written() {
     let (mut s, [one, two]) = three();
-    passes_on(&mut s, 2);
+    request_transfer(&mut s, 2);
     assert_eq!(transfers(&mut s, two), [TransferPacket::Offer(Zxid::ZERO)]);
-    s.hears(two, Packet::Transfer(TransferPacket::Accepted));
+    s.receive(two, Packet::Transfer(TransferPacket::Accepted));
     assert_eq!(transfers(&mut s, one), [TransferPacket::Follow(Sid(2))]);
     assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
 }
 
 /// Returns a leader that has begun a leadership transfer to server 2, which has not acknowledged all proposals yet.
-fn passing_on() -> (ScriptedServer, [LinkId; 2]) {
+fn with_pending_transfer() -> (ScriptedServer, [LinkId; 2]) {
     let (mut s, [one, two]) = three();
     s.client();
     s.ack(&[one]);
-    passes_on(&mut s, 2);
+    request_transfer(&mut s, 2);
     (s, [one, two])
 }
 
 #[test]
 fn leadership_transfer_fails_if_the_successor_times_out_or_disconnects() {
-    let (mut s, _) = passing_on();
+    let (mut s, _) = with_pending_transfer();
     s.run(TICK_MS - 1);
     assert_eq!(s.reported("TransferFailed"), 0);
     s.run(1);
@@ -316,8 +320,8 @@ fn leadership_transfer_fails_if_the_successor_times_out_or_disconnects() {
     );
     assert!(s.peer.status().serving);
 
-    let (mut s, [_, two]) = passing_on();
-    s.breaks(two);
+    let (mut s, [_, two]) = with_pending_transfer();
+    s.close_link(two);
     assert_eq!(
         s.reported("TransferFailed { reason: \"the chosen server disconnected\" }"),
         1
@@ -327,7 +331,7 @@ fn leadership_transfer_fails_if_the_successor_times_out_or_disconnects() {
 
 #[test]
 fn leadership_transfer_fails_when_over_20_000_requests_are_queued() {
-    let (mut s, [one, _]) = passing_on();
+    let (mut s, [one, _]) = with_pending_transfer();
     let request = zk_wire::quorum::ForwardedRequest {
         session: SessionId(99),
         xid: zk_wire::Xid(1),
@@ -336,11 +340,11 @@ fn leadership_transfer_fails_when_over_20_000_requests_are_queued() {
         auth: Vec::new(),
     };
     for _ in 0..20_000 {
-        s.hears(one, Packet::Request(request.clone()));
+        s.receive(one, Packet::Request(request.clone()));
     }
     s.give(Input::Tick);
     assert_eq!(s.reported("TransferFailed"), 0);
-    s.hears(one, Packet::Request(request));
+    s.receive(one, Packet::Request(request));
     s.give(Input::Tick);
     assert_eq!(
         s.reported("TransferFailed { reason: \"too many requests are waiting for it\" }"),
@@ -353,9 +357,9 @@ fn leadership_transfer_fails_when_over_20_000_requests_are_queued() {
 fn transfer_falls_back_to_an_election_if_no_quorum_supports_direct_transfer() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     let mut s = Setup::new(3, &five).start();
-    let links = s.leads(&[older(1), info(2), older(4)]);
+    let links = s.lead(&[old_release(1), info(2), old_release(4)]);
     s.votes.clear();
-    passes_on(&mut s, 2);
+    request_transfer(&mut s, 2);
     for link in links {
         assert_eq!(transfers(&mut s, link), []);
     }
@@ -367,15 +371,15 @@ fn transfer_falls_back_to_an_election_if_no_quorum_supports_direct_transfer() {
 fn leadership_transfer_is_announced_only_to_synced_learners_that_support_it() {
     let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
     let mut s = Setup::new(3, &observed).start();
-    let links = s.leads(&[older(1), info(2)]);
-    let observer = s.connects();
-    s.hears(observer, Packet::ObserverInfo(info(4)));
-    s.has(observer, Zxid::ZERO);
-    s.serve(&[observer]);
-    let connecting = s.connects();
-    s.hears(connecting, Packet::ObserverInfo(info(5)));
-    passes_on(&mut s, 2);
-    s.hears(links[1], Packet::Transfer(TransferPacket::Accepted));
+    let links = s.lead(&[old_release(1), info(2)]);
+    let observer = s.accept_link();
+    s.receive(observer, Packet::ObserverInfo(info(4)));
+    s.ack_epoch(observer, Zxid::ZERO);
+    s.finish_sync(&[observer]);
+    let connecting = s.accept_link();
+    s.receive(connecting, Packet::ObserverInfo(info(5)));
+    request_transfer(&mut s, 2);
+    s.receive(links[1], Packet::Transfer(TransferPacket::Accepted));
     assert_eq!(
         transfers(&mut s, observer),
         [TransferPacket::Follow(Sid(2))]
@@ -392,37 +396,37 @@ fn leadership_transfer_is_announced_only_to_synced_learners_that_support_it() {
 #[test]
 fn leader_approves_a_followers_shutdown_only_once_another_voter_is_synced() {
     let mut s = Setup::new(3, THREE).start();
-    let one = s.leads(&[info(1)])[0];
-    let two = s.joined(&[info(2)], Zxid::ZERO)[0];
-    s.hears(one, Packet::Transfer(TransferPacket::Leaves));
+    let one = s.lead(&[info(1)])[0];
+    let two = s.connect_followers(&[info(2)], Zxid::ZERO)[0];
+    s.receive(one, Packet::Transfer(TransferPacket::Leaves));
     assert_eq!(transfers(&mut s, one), [], "the other one is not level yet");
-    s.serve(&[two]);
+    s.finish_sync(&[two]);
     assert_eq!(transfers(&mut s, one), [TransferPacket::MayLeave]);
-    s.hears(one, Packet::Transfer(TransferPacket::Leaves));
+    s.receive(one, Packet::Transfer(TransferPacket::Leaves));
     assert_eq!(transfers(&mut s, one), [], "it knows");
     assert_eq!(transfers(&mut s, two), [], "it did not ask");
 }
 
 #[test]
 fn removed_leader_ignores_revalidation_and_steps_down_by_sync_limit() {
-    let (mut s, links) = proposes(&[info(1), older(2)], None, Some("3"));
+    let (mut s, links) = proposes(&[info(1), old_release(2)], None, Some("3"));
     for link in &links {
-        s.said_to(*link);
+        s.take_sent(*link);
     }
     s.ack(&links);
     let zxid = s.peer.status().zxid_applied;
     let leader = Sid(1);
     let activate = Packet::CommitAndActivate { zxid, leader };
     for link in &links {
-        assert_eq!(s.said_to(*link), std::slice::from_ref(&activate));
+        assert_eq!(s.take_sent(*link), std::slice::from_ref(&activate));
     }
 
     let returns = Packet::Revalidate {
         session: SessionId(1),
         timeout_ms: 6000,
     };
-    s.hears(links[1], returns);
-    assert_eq!(s.said_to(links[1]), [], "the next leader is to be asked");
+    s.receive(links[1], returns);
+    assert_eq!(s.take_sent(links[1]), [], "the next leader is to be asked");
     s.run(SYNC_MS - 1);
     assert_eq!(s.peer.status().state, ServerState::Leading);
     s.run(1);
@@ -440,7 +444,7 @@ fn leader_notifies_the_previous_server_when_a_session_moves() {
         body: bytes::Bytes::copy_from_slice(&6000_i32.to_be_bytes()),
         auth: Vec::new(),
     };
-    s.hears(one, Packet::Request(begins));
+    s.receive(one, Packet::Request(begins));
     s.ack(&[one, two]);
     let returns = Packet::Revalidate {
         session,
@@ -450,15 +454,15 @@ fn leader_notifies_the_previous_server_when_a_session_moves() {
         session,
         valid: true,
     }];
-    s.said_to(one);
-    s.said_to(two);
-    s.hears(one, returns.clone());
-    assert_eq!(s.said_to(one), valid, "it stays");
-    s.said_to(two);
-    s.hears(two, returns);
-    assert_eq!(s.said_to(two), valid);
+    s.take_sent(one);
+    s.take_sent(two);
+    s.receive(one, returns.clone());
+    assert_eq!(s.take_sent(one), valid, "it stays");
+    s.take_sent(two);
+    s.receive(two, returns);
+    assert_eq!(s.take_sent(two), valid);
     assert_eq!(
-        s.said_to(one),
+        s.take_sent(one),
         [Packet::Transfer(TransferPacket::Moved(session))]
     );
 }
@@ -466,25 +470,25 @@ fn leader_notifies_the_previous_server_when_a_session_moves() {
 #[test]
 fn digest_comparison_asks_only_capable_learners_at_most_once_per_sync_limit() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(1), older(2)]);
+    let links = s.lead(&[info(1), old_release(2)]);
     let differs = Packet::Comparison(ComparisonPacket::Differs);
     let ask = [Packet::Comparison(ComparisonPacket::Ask)];
-    s.said_to(links[0]);
-    s.said_to(links[1]);
-    s.hears(links[0], differs.clone());
-    assert_eq!(s.said_to(links[0]), ask);
-    s.hears(links[0], differs.clone());
-    assert_eq!(s.said_to(links[0]), [], "that is under way");
-    assert_eq!(s.said_to(links[1]), [], "it would not understand");
+    s.take_sent(links[0]);
+    s.take_sent(links[1]);
+    s.receive(links[0], differs.clone());
+    assert_eq!(s.take_sent(links[0]), ask);
+    s.receive(links[0], differs.clone());
+    assert_eq!(s.take_sent(links[0]), [], "that is under way");
+    assert_eq!(s.take_sent(links[1]), [], "it would not understand");
     s.run(SYNC_MS - 1);
     assert_eq!(s.reported("NoDigestQuorum"), 0, "there may be answers yet");
     s.run(SYNC_MS);
     assert_eq!(s.reported("NoDigestQuorum"), 1);
-    s.hears(links[0], differs.clone());
-    s.said_to(links[0]);
+    s.receive(links[0], differs.clone());
+    s.take_sent(links[0]);
     s.now_ms += SYNC_MS;
-    s.hears(links[0], differs);
-    assert_eq!(s.said_to(links[0]), ask);
+    s.receive(links[0], differs);
+    assert_eq!(s.take_sent(links[0]), ask);
 }
 
 /// An observer receives only committed transactions, so it cannot have logged the proposal that it acknowledges.
@@ -496,11 +500,11 @@ fn observer_ack_does_not_count_for_the_reconfig_that_promotes_it() {
     let mut setup = Setup::new(3, &format!("{voters}{observer}"));
     setup.config.auth.skip_acl = true;
     let mut s = setup.start();
-    let links = s.leads(&[info(1), info(2)]);
-    let four = s.connects();
-    s.hears(four, Packet::ObserverInfo(info(4)));
-    s.has(four, Zxid::ZERO);
-    s.serve(&[four]);
+    let links = s.lead(&[info(1), info(2)]);
+    let four = s.accept_link();
+    s.receive(four, Packet::ObserverInfo(info(4)));
+    s.ack_epoch(four, Zxid::ZERO);
+    s.finish_sync(&[four]);
     let client = s.client();
     s.ack(&links);
     let promotes = ReconfigRequest {
@@ -511,7 +515,7 @@ fn observer_ack_does_not_count_for_the_reconfig_that_promotes_it() {
     s.asks(client, 1, Request::Reconfig(promotes));
     let (proposed, committed) = (z(1, 2), z(1, 1));
     s.ack(&links[..1]);
-    s.hears(four, Packet::Ack(proposed));
+    s.receive(four, Packet::Ack(proposed));
     assert_eq!(
         s.peer.status().zxid_committed,
         committed,

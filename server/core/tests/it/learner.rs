@@ -15,17 +15,17 @@ use crate::scripted::{
 };
 
 /// Starts a learner of server 3. It has received LEADERINFO with `epoch`, but no DIFF, TRUNC or SNAP yet.
-pub(crate) fn learns(setup: Setup, epoch: u32) -> (ScriptedServer, LinkId) {
+pub(crate) fn start_learner(setup: Setup, epoch: u32) -> (ScriptedServer, LinkId) {
     let mut s = setup.start();
     s.all_follow(3);
-    let link = connects(&mut s);
+    let link = complete_dial(&mut s);
     says(&mut s, link, [Packet::LeaderInfo(Epoch(epoch))]);
     (s, link)
 }
 
 /// Completes the server's latest connection attempt, which must go to server 3.
 #[track_caller]
-fn connects(s: &mut ScriptedServer) -> LinkId {
+fn complete_dial(s: &mut ScriptedServer) -> LinkId {
     let (link, leader) = *s.dialed.last().unwrap();
     assert_eq!(leader, Sid(3));
     s.give(Input::LeaderConnected { link });
@@ -77,7 +77,7 @@ fn has_config_of(s: &ScriptedServer, version: Zxid, applied: Zxid) {
 fn reconfig_committed_between_newleader_and_uptodate_is_active_at_uptodate() {
     let (first, second) = (z(1, 1), z(1, 2));
     let leader = Sid(3);
-    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    let (mut s, link) = start_learner(Setup::new(1, THREE), 1);
     let proposal = |zxid, txn| Packet::Proposal { zxid, txn };
     let live = [
         Packet::Diff(Zxid::ZERO),
@@ -95,7 +95,7 @@ fn reconfig_committed_between_newleader_and_uptodate_is_active_at_uptodate() {
     has_config_of(&s, second, second);
 
     let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
-    let (mut s, link) = learns(Setup::new(4, &observed), 1);
+    let (mut s, link) = start_learner(Setup::new(4, &observed), 1);
     let live = [
         Packet::Diff(Zxid::ZERO),
         new_leader(1),
@@ -117,7 +117,7 @@ fn reconfig_committed_between_newleader_and_uptodate_is_active_at_uptodate() {
 #[test]
 fn reconfig_in_a_diff_switches_to_the_designated_leader_without_an_election() {
     let zxid = z(1, 1);
-    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    let (mut s, link) = start_learner(Setup::new(1, THREE), 1);
     let history = [
         Packet::Diff(zxid),
         Packet::Proposal {
@@ -138,29 +138,29 @@ fn reconfig_in_a_diff_switches_to_the_designated_leader_without_an_election() {
 }
 
 /// Returns a learner that has received a TRUNC, and whose disk has not completed the truncation yet.
-fn cuts() -> (ScriptedServer, LinkId) {
+fn truncating_learner() -> (ScriptedServer, LinkId) {
     let mut setup = Setup::new(1, THREE);
     setup.log = vec![z(1, 1), z(1, 2)];
-    let (mut s, link) = learns(setup, 2);
+    let (mut s, link) = start_learner(setup, 2);
     says(&mut s, link, [Packet::Trunc(z(1, 1))]);
-    assert!(matches!(s.asked_of_disk(), Some(DiskOp::Truncate { to, .. }) if *to == z(1, 1)));
+    assert!(matches!(s.pending_disk_op(), Some(DiskOp::Truncate { to, .. }) if *to == z(1, 1)));
     (s, link)
 }
 
 #[test]
 fn learner_that_cannot_truncate_its_log_requests_a_snapshot() {
-    let (mut s, _) = cuts();
-    s.disk_answers(|seq| Input::TruncateImpossible { seq });
+    let (mut s, _) = truncating_learner();
+    s.complete_disk_op(|seq| Input::TruncateImpossible { seq });
     assert_eq!(s.peer.status().state, ServerState::Looking);
     s.all_follow(3);
-    let link = connects(&mut s);
+    let link = complete_dial(&mut s);
     says(&mut s, link, [Packet::LeaderInfo(Epoch(3))]);
     // The leader's vote was below this server's history, so the snapshot request must not count as support for that leader.
     let asks = Packet::AckEpoch {
         last_zxid: Zxid::ZERO,
         current_epoch: None,
     };
-    assert_eq!(s.said_to(link).last(), Some(&asks));
+    assert_eq!(s.take_sent(link).last(), Some(&asks));
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn proposals_that_wait_for_the_disk_during_synchronization_are_limited() {
         let mut setup = Setup::new(1, THREE);
         setup.log = vec![z(1, 1), z(1, 2)];
         setup.config.limits.disk_backlog_bytes = 10_000;
-        let (mut s, link) = learns(setup, 2);
+        let (mut s, link) = start_learner(setup, 2);
         says(&mut s, link, start);
         let proposal = |counter| {
             let zxid = z(2, counter);
@@ -188,17 +188,17 @@ fn proposals_that_wait_for_the_disk_during_synchronization_are_limited() {
 
 #[test]
 fn invalid_packet_queued_during_truncation_triggers_an_election() {
-    let (mut s, link) = cuts();
+    let (mut s, link) = truncating_learner();
     says(&mut s, link, [Packet::Commit(z(9, 9)), Packet::UpToDate]);
     s.votes.clear();
     let recovery = Box::new(zk_core::RecoveryBuilder::new().finish(Epoch(2), Epoch(1)));
-    s.disk_answers(|seq| Input::Truncated { seq, recovery });
+    s.complete_disk_op(|seq| Input::Truncated { seq, recovery });
     assert!(s.has_closed(link) && !s.votes.is_empty());
 }
 
 #[test]
 fn failed_truncation_for_a_previous_leader_does_not_abort_following_the_next() {
-    let (mut s, link) = cuts();
+    let (mut s, link) = truncating_learner();
     s.give(Input::LinkClosed { link });
     let vote = WireVote {
         leader: Some(Sid(3)),
@@ -208,7 +208,7 @@ fn failed_truncation_for_a_previous_leader_does_not_abort_following_the_next() {
     for from in [2, 3] {
         s.votes(Sid(from), ServerState::Looking, vote, Round(2));
     }
-    s.disk_answers(|seq| Input::TruncateImpossible { seq });
+    s.complete_disk_op(|seq| Input::TruncateImpossible { seq });
     assert_eq!(s.dialed.len(), 2);
     assert_eq!(s.peer.status().state, ServerState::Following);
 }
@@ -219,27 +219,27 @@ fn learner_with_lost_history_persists_an_empty_snapshot_before_the_current_epoch
     for (history_state, writes) in [(HistoryState::Lost, true), (HistoryState::Whole, false)] {
         let mut setup = Setup::new(1, THREE);
         setup.history_state = history_state;
-        let (mut s, link) = learns(setup, 1);
+        let (mut s, link) = start_learner(setup, 1);
         says(&mut s, link, [Packet::Diff(Zxid::ZERO), new_leader(1)]);
         let written = |op: &DiskOp| matches!(op, DiskOp::InstallSnapshot { .. });
         let begun = |op: &DiskOp| matches!(op, DiskOp::CurrentEpoch(Epoch(1)));
         let epoch = s.done.iter().position(begun).unwrap();
         assert_eq!(s.done[..epoch].iter().any(written), writes);
-        assert_eq!(s.said_to(link).last(), Some(&Packet::Ack(z(1, 0))));
+        assert_eq!(s.take_sent(link).last(), Some(&Packet::Ack(z(1, 0))));
         assert_eq!(s.peer.status().history, HistoryState::Whole);
     }
 }
 
 /// Starts a learner, and synchronizes it with an empty leader so that it serves clients.
 pub(crate) fn serves(setup: Setup) -> (ScriptedServer, LinkId) {
-    let (mut s, link) = learns(setup, 1);
+    let (mut s, link) = start_learner(setup, 1);
     says(
         &mut s,
         link,
         [Packet::Diff(Zxid::ZERO), new_leader(1), Packet::UpToDate],
     );
     assert!(s.peer.status().serving);
-    s.said_to(link);
+    s.take_sent(link);
     (s, link)
 }
 
@@ -247,7 +247,7 @@ pub(crate) fn serves(setup: Setup) -> (ScriptedServer, LinkId) {
 fn follower_does_not_announce_its_shutdown_to_a_leader_not_known_to_support_that_packet() {
     let (mut s, link) = serves(Setup::new(1, THREE));
     s.give(Input::Leave);
-    assert_eq!(s.said_to(link), []);
+    assert_eq!(s.take_sent(link), []);
 }
 
 #[test]
@@ -255,9 +255,9 @@ fn observer_master_closes_links_on_a_stalled_handshake_or_protocol_error() {
     let mut setup = Setup::new(1, THREE);
     setup.config.observer_masters = true;
     let (mut s, link) = serves(setup);
-    let [mute, stuck, errs] = [(); 3].map(|()| s.connects());
-    s.hears(stuck, Packet::ObserverInfo(info(4)));
-    s.hears(errs, Packet::Ack(z(1, 0)));
+    let [mute, stuck, errs] = [(); 3].map(|()| s.accept_link());
+    s.receive(stuck, Packet::ObserverInfo(info(4)));
+    s.receive(errs, Packet::Ack(z(1, 0)));
     assert!(s.has_closed(errs));
     assert_eq!(s.closed.len(), 1);
     let half_ticks = 2 * (INIT_LIMIT + SYNC_LIMIT);
@@ -291,7 +291,7 @@ fn followers_that_serve_observers_do_not_wait_for_the_vote_of_a_leader_that_died
 pub(crate) fn with_client(setup: Setup) -> (ScriptedServer, LinkId, zk_core::ConnId) {
     let (mut s, link) = serves(setup);
     let client = s.client();
-    let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
+    let Some(Packet::Request(begins)) = s.take_sent(link).pop() else {
         panic!("the leader is asked for a session");
     };
     let zxid = z(1, 1);
@@ -317,7 +317,7 @@ fn an_observer_that_reaches_no_master_connects_to_the_leader() {
 #[test]
 fn follower_sends_one_ack_per_flush_to_a_leader_with_heartbeats_and_one_per_proposal_otherwise() {
     for (has_heartbeats, counters) in [(false, vec![1, 2, 3]), (true, vec![3])] {
-        let (mut s, link) = learns(Setup::new(1, THREE), 1);
+        let (mut s, link) = start_learner(Setup::new(1, THREE), 1);
         says(
             &mut s,
             link,
@@ -333,7 +333,7 @@ fn follower_sends_one_ack_per_flush_to_a_leader_with_heartbeats_and_one_per_prop
             link,
             has_heartbeats.then_some(Packet::Heartbeat(beat)),
         );
-        s.said_to(link);
+        s.take_sent(link);
 
         s.give_at_once([1, 2, 3].map(|counter| {
             let (zxid, txn) = (z(1, counter), no_change(z(1, counter)).raw);
@@ -341,7 +341,7 @@ fn follower_sends_one_ack_per_flush_to_a_leader_with_heartbeats_and_one_per_prop
             Input::LeaderPacket { link, packet }
         }));
         let acks: Vec<_> = counters.iter().map(|n| Packet::Ack(z(1, *n))).collect();
-        assert_eq!(s.said_to(link), acks);
+        assert_eq!(s.take_sent(link), acks);
     }
 }
 
@@ -349,16 +349,16 @@ fn follower_sends_one_ack_per_flush_to_a_leader_with_heartbeats_and_one_per_prop
 fn a_link_that_closes_before_the_leaders_first_packet_is_redialed() {
     let mut s = Setup::new(1, THREE).start();
     s.all_follow(3);
-    let first = connects(&mut s);
-    s.breaks(first);
+    let first = complete_dial(&mut s);
+    s.close_link(first);
     s.run(10);
-    let second = connects(&mut s);
+    let second = complete_dial(&mut s);
     assert_ne!(second, first);
-    assert!(matches!(s.said_to(second)[..], [Packet::FollowerInfo(_)]));
+    assert!(matches!(s.take_sent(second)[..], [Packet::FollowerInfo(_)]));
 
     // Once the leader has answered, a broken link causes an election instead of another connection attempt.
     says(&mut s, second, [Packet::LeaderInfo(Epoch(1))]);
-    s.breaks(second);
+    s.close_link(second);
     assert_eq!(s.peer.status().state, ServerState::Looking);
 }
 
@@ -366,18 +366,18 @@ fn a_link_that_closes_before_the_leaders_first_packet_is_redialed() {
 fn redials_stop_on_connection_refusal_or_after_repeated_unanswered_attempts() {
     let mut s = Setup::new(1, THREE).start();
     s.all_follow(3);
-    let link = connects(&mut s);
-    s.breaks(link);
+    let link = complete_dial(&mut s);
+    s.close_link(link);
     s.run(10);
-    s.breaks(s.dialed.last().unwrap().0);
+    s.close_link(s.dialed.last().unwrap().0);
     assert_eq!(s.peer.status().state, ServerState::Looking);
 
     let mut s = Setup::new(1, THREE).start();
     s.all_follow(3);
     for _ in 0..8 {
         assert_eq!(s.peer.status().state, ServerState::Following);
-        let link = connects(&mut s);
-        s.breaks(link);
+        let link = complete_dial(&mut s);
+        s.close_link(link);
         s.run(320);
     }
     assert_eq!(s.peer.status().state, ServerState::Looking);

@@ -203,7 +203,7 @@ fn session_limit_refuses_new_sessions_but_admits_reconnects_and_super() {
         let (second, _) = c.connect(1, None);
         assert_eq!(c.connect(1, None).1.session, NO_SESSION);
         let why = "the maximum number of sessions is reached (quorate.sessions.max)";
-        assert_eq!(c.turned_away, [ClientEvent::Closed(why)]);
+        assert_eq!(c.refused_connect, [ClientEvent::Closed(why)]);
         assert_eq!(said(&c, "LimitReached { limit: Sessions }"), 1);
         let (_, again) = c.connect(1, Some(&first));
         assert_eq!(again.session, first.session);

@@ -9,8 +9,8 @@ use zk_wire::quorum::{
 use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
 use crate::helpers::THREE;
-use crate::learner::{learns, new_leader, says, serves};
-use crate::scripted::{ScriptedServer, Setup, TICK_MS, info, older, process, z};
+use crate::learner::{new_leader, says, serves, start_learner};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, info, old_release, process, z};
 use crate::stray_packets::{BEAT, proposal};
 
 const SESSION: SessionId = SessionId(77);
@@ -24,23 +24,23 @@ fn setup(sid: i64, observer_masters: bool) -> Setup {
 
 /// Connects an observer that reports `last` as its last zxid.
 fn joins(s: &mut ScriptedServer, info: LearnerInfo, last: Zxid) -> LinkId {
-    let link = s.connects();
-    s.hears(link, Packet::ObserverInfo(info));
-    s.has(link, last);
+    let link = s.accept_link();
+    s.receive(link, Packet::ObserverInfo(info));
+    s.ack_epoch(link, last);
     link
 }
 
 fn is_served(s: &mut ScriptedServer, info: LearnerInfo) -> LinkId {
     let link = joins(s, info, Zxid::ZERO);
-    s.serve(&[link]);
-    s.said_to(link);
+    s.finish_sync(&[link]);
+    s.take_sent(link);
     link
 }
 
 /// Lets the observer revalidate [`SESSION`], and the leader confirm it.
-fn session_comes(s: &mut ScriptedServer, observer: LinkId, leader: LinkId) {
+fn revalidate_session(s: &mut ScriptedServer, observer: LinkId, leader: LinkId) {
     let (session, timeout_ms, valid) = (SESSION, 4000, true);
-    s.hears(
+    s.receive(
         observer,
         Packet::Revalidate {
             session,
@@ -53,7 +53,7 @@ fn session_comes(s: &mut ScriptedServer, observer: LinkId, leader: LinkId) {
 #[test]
 fn only_a_follower_configured_as_observer_master_serves_observers() {
     for (sid, observer_masters, does) in [(1, true, true), (1, false, false), (4, true, false)] {
-        let (mut s, leader) = learns(setup(sid, observer_masters), 1);
+        let (mut s, leader) = start_learner(setup(sid, observer_masters), 1);
         let table = Packet::Sessions(SessionPacket::MovesEnd {
             complete_since: None,
         });
@@ -70,7 +70,7 @@ fn only_a_follower_configured_as_observer_master_serves_observers() {
         assert!(s.peer.status().serving);
         let link = joins(&mut s, info(5), Zxid::ZERO);
         assert_eq!(
-            !s.said_to(link).is_empty(),
+            !s.take_sent(link).is_empty(),
             does,
             "{sid} {observer_masters}"
         );
@@ -84,14 +84,14 @@ fn sync_of_an_observer_ahead_of_its_master_waits_until_the_master_catches_up() {
         |s: &mut ScriptedServer, zxid| says(s, leader, [proposal(zxid), Packet::Commit(zxid)]);
     commit(&mut s, z(1, 1));
     let link = joins(&mut s, info(4), z(1, 2));
-    assert!(matches!(s.said_to(link)[..], [Packet::LeaderInfo(_)]));
+    assert!(matches!(s.take_sent(link)[..], [Packet::LeaderInfo(_)]));
     commit(&mut s, z(1, 2));
-    assert!(matches!(s.said_to(link).first(), Some(Packet::Diff(_))));
+    assert!(matches!(s.take_sent(link).first(), Some(Packet::Diff(_))));
     let synced = |s: &ScriptedServer| s.peer.status().learners[0].synced;
     assert!(!synced(&s));
-    s.serve(&[link]);
+    s.finish_sync(&[link]);
     assert!(synced(&s));
-    s.hears(link, Packet::Ack(z(1, 2)));
+    s.receive(link, Packet::Ack(z(1, 2)));
     assert!(s.has_closed(link), "observers acknowledge no transactions");
 }
 
@@ -101,7 +101,7 @@ fn a_delayed_request_on_a_superseded_link_of_an_observer_is_not_forwarded() {
     let old = is_served(&mut s, info(4));
     joins(&mut s, info(4), Zxid::ZERO);
     assert!(s.has_closed(old));
-    s.said_to(leader);
+    s.take_sent(leader);
     let request = ForwardedRequest {
         session: SESSION,
         xid: Xid(1),
@@ -109,8 +109,8 @@ fn a_delayed_request_on_a_superseded_link_of_an_observer_is_not_forwarded() {
         body: Bytes::new(),
         auth: Vec::new(),
     };
-    s.hears(old, Packet::Request(request));
-    assert_eq!(s.said_to(leader), []);
+    s.receive(old, Packet::Request(request));
+    assert_eq!(s.take_sent(leader), []);
 }
 
 #[test]
@@ -122,9 +122,9 @@ fn observer_master_forwards_session_touches_to_the_leader() {
         zxid,
         touched: vec![(SESSION, 4000)],
     };
-    s.hears(link, alive.clone());
+    s.receive(link, alive.clone());
     says(&mut s, leader, [Packet::Ping { zxid }]);
-    assert_eq!(s.said_to(leader), [alive]);
+    assert_eq!(s.take_sent(leader), [alive]);
 }
 
 #[test]
@@ -136,14 +136,14 @@ fn heartbeats_and_digest_comparisons_go_only_to_observers_that_support_them() {
         supports_heartbeats: true,
         ..info(4)
     };
-    let [ours, other] = [ours, older(5)].map(|info| is_served(&mut s, info));
+    let [ours, other] = [ours, old_release(5)].map(|info| is_served(&mut s, info));
     let ask = Packet::Comparison(ComparisonPacket::Ask);
     says(&mut s, leader, [ask.clone(), Packet::Heartbeat(BEAT)]);
     s.run(500);
-    let said = s.said_to(ours);
+    let said = s.take_sent(ours);
     assert!(said.contains(&ask), "{said:?}");
     assert!(said.iter().any(|p| matches!(p, Packet::Heartbeat(_))));
-    assert_eq!(s.said_to(other), []);
+    assert_eq!(s.take_sent(other), []);
 }
 
 #[test]
@@ -152,9 +152,9 @@ fn stale_requests_from_an_observer_are_not_forwarded_except_close_session() {
     let [old, new] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
     let session = SESSION;
     for link in [old, new] {
-        session_comes(&mut s, link, leader);
+        revalidate_session(&mut s, link, leader);
     }
-    s.said_to(leader);
+    s.take_sent(leader);
     for (op, is_forwarded) in [(OpCode::Delete, false), (OpCode::CloseSession, true)] {
         let request = Packet::Request(ForwardedRequest {
             session,
@@ -163,8 +163,12 @@ fn stale_requests_from_an_observer_are_not_forwarded_except_close_session() {
             body: Bytes::new(),
             auth: Vec::new(),
         });
-        s.hears(old, request.clone());
-        assert_eq!(s.said_to(leader).contains(&request), is_forwarded, "{op:?}");
+        s.receive(old, request.clone());
+        assert_eq!(
+            s.take_sent(leader).contains(&request),
+            is_forwarded,
+            "{op:?}"
+        );
     }
 }
 
@@ -172,28 +176,28 @@ fn stale_requests_from_an_observer_are_not_forwarded_except_close_session() {
 fn observer_link_stays_open_until_the_observer_or_the_leader_disconnects() {
     let (mut s, leader) = serves(setup(1, true));
     let [stays, goes] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
-    s.breaks(goes);
+    s.close_link(goes);
     assert_eq!(s.peer.status().learners.len(), 1);
     for _ in 0..40 {
         s.run(TICK_MS / 2);
         says(&mut s, leader, [Packet::Ping { zxid: z(1, 0) }]);
     }
     assert!(!s.has_closed(stays), "it answers the pings");
-    s.breaks(leader);
+    s.close_link(leader);
     assert!(s.has_closed(stays));
 }
 
 #[test]
 fn session_moves_are_relayed_only_to_observers_that_support_tracking_them() {
     let (mut s, leader) = serves(setup(1, true));
-    let links = [process(4, 1), info(5), older(6)].map(|info| is_served(&mut s, info));
+    let links = [process(4, 1), info(5), old_release(6)].map(|info| is_served(&mut s, info));
     let id = MoveId {
         epoch: Epoch(1),
         counter: 1,
     };
     let moved = Packet::Sessions(SessionPacket::Moves(vec![(SESSION, id)]));
     says(&mut s, leader, [moved.clone()]);
-    let heard = links.map(|link| s.said_to(link).contains(&moved));
+    let heard = links.map(|link| s.take_sent(link).contains(&moved));
     assert_eq!(heard, [true, false, false]);
 }
 

@@ -10,7 +10,7 @@ use zk_wire::{Epoch, Id, Sid, Zxid};
 
 use crate::helpers::{THREE, create};
 use crate::leader::{proposals, proposes, sync, three};
-use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, older, z};
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, old_release, z};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
 
@@ -37,11 +37,11 @@ fn with_heartbeats(sid: i64) -> LearnerInfo {
 fn new_epoch_waits_for_a_quorum_and_exceeds_all_its_accepted_epochs() {
     let mut s = fifth_of_five();
     s.all_agree();
-    let [one, two] = [(); 2].map(|()| s.connects());
-    s.hears(one, Packet::FollowerInfo(promised(1, 3)));
-    assert_eq!(s.said_to(one), []);
-    s.hears(two, Packet::FollowerInfo(promised(2, 7)));
-    assert_eq!(s.said_to(one), [Packet::LeaderInfo(Epoch(8))]);
+    let [one, two] = [(); 2].map(|()| s.accept_link());
+    s.receive(one, Packet::FollowerInfo(promised(1, 3)));
+    assert_eq!(s.take_sent(one), []);
+    s.receive(two, Packet::FollowerInfo(promised(2, 7)));
+    assert_eq!(s.take_sent(one), [Packet::LeaderInfo(Epoch(8))]);
 }
 
 #[test]
@@ -64,11 +64,11 @@ fn only_a_voter_or_former_learner_with_a_higher_accepted_epoch_deposes_the_leade
         (non_voter(1, 1 << 17), true),
     ] {
         let mut s = Setup::new(3, THREE).start();
-        s.leads(&[crate::scripted::info(2)]);
+        s.lead(&[crate::scripted::info(2)]);
         for _ in 0..3 {
-            let link = s.connects();
-            s.hears(link, Packet::FollowerInfo(info.clone()));
-            s.breaks(link);
+            let link = s.accept_link();
+            s.receive(link, Packet::FollowerInfo(info.clone()));
+            s.close_link(link);
             s.run(TICK_MS);
         }
         let state = s.peer.status().state;
@@ -79,17 +79,17 @@ fn only_a_voter_or_former_learner_with_a_higher_accepted_epoch_deposes_the_leade
 #[test]
 fn ack_is_discarded_when_its_voter_reconnects_without_the_proposal() {
     let mut s = fifth_of_five();
-    let links = s.leads(&[info(1), info(2), info(3)]);
+    let links = s.lead(&[info(1), info(2), info(3)]);
     s.client();
     s.ack(&links[..1]);
-    s.breaks(links[0]);
-    let again = s.joined(&[promised(1, 1)], Zxid::ZERO);
+    s.close_link(links[0]);
+    let again = s.connect_followers(&[promised(1, 1)], Zxid::ZERO);
     s.ack(&links[1..2]);
     assert!(
         s.peer.status().zxid_applied < z(1, 1),
         "two of five have it"
     );
-    s.serve(&again);
+    s.finish_sync(&again);
     s.ack(&again);
     assert_eq!(s.peer.status().zxid_applied, z(1, 1));
 }
@@ -97,15 +97,15 @@ fn ack_is_discarded_when_its_voter_reconnects_without_the_proposal() {
 #[test]
 fn uncommitted_proposals_go_to_a_joining_follower_and_not_to_an_observer() {
     let mut s = Setup::new(3, &format!("{THREE}\nserver.4=d:2888:3888:observer")).start();
-    s.leads(&[info(2)]);
+    s.lead(&[info(2)]);
     s.client();
-    let follower = s.joined(&[info(1)], Zxid::ZERO)[0];
-    assert_eq!(proposals(&s.said_to(follower)), [z(1, 1)]);
+    let follower = s.connect_followers(&[info(1)], Zxid::ZERO)[0];
+    assert_eq!(proposals(&s.take_sent(follower)), [z(1, 1)]);
     s.events.clear();
-    let observer = s.connects();
-    s.hears(observer, Packet::ObserverInfo(info(4)));
-    s.has(observer, Zxid::ZERO);
-    let said = s.said_to(observer);
+    let observer = s.accept_link();
+    s.receive(observer, Packet::ObserverInfo(info(4)));
+    s.ack_epoch(observer, Zxid::ZERO);
+    let said = s.take_sent(observer);
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     assert_eq!(proposals(&said), []);
     let both = |event: &PeerEvent| matches!(event, PeerEvent::SyncsInProgress { count: 2, .. });
@@ -155,10 +155,10 @@ fn sync_is_confirmed_only_by_the_reply_to_a_probe_sent_after_it() {
         interval_ms: 100,
         timeout_ms: 2000,
     };
-    s.hears(links[0], Packet::Heartbeat(beat));
+    s.receive(links[0], Packet::Heartbeat(beat));
     for (round, answers) in [(1, 0), (3, 0), (2, 1)] {
         let (zxid, touched) = (zk_wire::quorum::probe_zxid(round), Vec::new());
-        s.hears(links[0], Packet::PingReply { zxid, touched });
+        s.receive(links[0], Packet::PingReply { zxid, touched });
         assert_eq!(s.answers(client).len(), answers, "round {round}");
     }
 }
@@ -170,12 +170,12 @@ fn heartbeats_are_used_only_where_both_sides_have_them() {
         let mut setup = Setup::new(3, THREE);
         setup.config.heartbeat_timeout_ms = timeout_ms;
         let mut s = setup.start();
-        let links = s.leads(&[with_heartbeats(1), info(2)]);
-        assert_eq!(beats(s.said_to(links[0])), timeout_ms > 0);
-        assert!(!beats(s.said_to(links[1])));
+        let links = s.lead(&[with_heartbeats(1), info(2)]);
+        assert_eq!(beats(s.take_sent(links[0])), timeout_ms > 0);
+        assert!(!beats(s.take_sent(links[1])));
     }
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[with_heartbeats(1)]);
+    let links = s.lead(&[with_heartbeats(1)]);
     let client = s.client();
     s.ack(&links);
     s.asks(client, 1, sync());
@@ -187,10 +187,14 @@ fn learner_that_needs_a_snap_causes_no_log_read() {
     let mut setup = Setup::new(3, THREE);
     setup.log = vec![z(1, 1), z(2, 1)];
     let mut s = setup.start();
-    s.leads(&[info(2)]);
-    let link = s.joined(&[older(1)], z(1, 9))[0];
-    assert!(s.asked_of_disk().is_none());
-    assert!(s.said_to(link).iter().any(|p| matches!(p, Packet::Snap(_))));
+    s.lead(&[info(2)]);
+    let link = s.connect_followers(&[old_release(1)], z(1, 9))[0];
+    assert!(s.pending_disk_op().is_none());
+    assert!(
+        s.take_sent(link)
+            .iter()
+            .any(|p| matches!(p, Packet::Snap(_)))
+    );
 }
 
 #[test]
@@ -199,23 +203,23 @@ fn restore_request_is_proposed_only_for_the_superuser() {
         let (mut s, links) = three();
         let client = s.client_as(identities);
         s.ack(&links);
-        s.said_to(links[0]);
+        s.take_sent(links[0]);
         s.asks(client, 1, Request::Restore(TxnBody::Multi(Vec::new())));
-        assert_eq!(!proposals(&s.said_to(links[0])).is_empty(), is_proposed);
+        assert_eq!(!proposals(&s.take_sent(links[0])).is_empty(), is_proposed);
     }
 }
 
 #[test]
 fn lag_of_an_observer_that_answers_no_pings_is_the_number_of_txns_committed_since_its_sync() {
     let mut s = Setup::new(3, &format!("{THREE}\nserver.4=d:2888:3888:observer")).start();
-    let links = s.leads(&[info(2)]);
+    let links = s.lead(&[info(2)]);
     s.client();
     s.ack(&links);
     s.client();
-    let observer = s.connects();
-    s.hears(observer, Packet::ObserverInfo(info(4)));
-    s.has(observer, z(1, 1));
-    s.serve(&[observer]);
+    let observer = s.accept_link();
+    s.receive(observer, Packet::ObserverInfo(info(4)));
+    s.ack_epoch(observer, z(1, 1));
+    s.finish_sync(&[observer]);
     s.mute.push(observer);
     s.client();
     s.ack(&links);
@@ -230,11 +234,11 @@ fn lag_of_an_observer_that_answers_no_pings_is_the_number_of_txns_committed_sinc
 fn removed_leader_designates_the_follower_that_acked_the_most_as_successor() {
     let (mut s, links) = proposes(&[info(1), info(2)], None, Some("3"));
     s.client();
-    s.hears(links[0], Packet::Ack(z(1, 2)));
-    s.hears(links[1], Packet::Ack(z(1, 3)));
+    s.receive(links[0], Packet::Ack(z(1, 2)));
+    s.receive(links[1], Packet::Ack(z(1, 3)));
     let (zxid, leader) = (z(1, 2), Sid(2));
     assert!(
-        s.said_to(links[0])
+        s.take_sent(links[0])
             .contains(&Packet::CommitAndActivate { zxid, leader })
     );
 }
@@ -242,10 +246,10 @@ fn removed_leader_designates_the_follower_that_acked_the_most_as_successor() {
 #[test]
 fn voter_still_in_its_handshake_does_not_keep_the_leaders_quorum_alive() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.leads(&[info(2)]);
-    let joins = s.connects();
-    s.hears(joins, Packet::FollowerInfo(info(1)));
-    s.breaks(links[0]);
+    let links = s.lead(&[info(2)]);
+    let joins = s.accept_link();
+    s.receive(joins, Packet::FollowerInfo(info(1)));
+    s.close_link(links[0]);
     s.run(TICK_MS);
     assert!(s.has_closed(joins), "the leader has given up");
 }
@@ -255,18 +259,18 @@ fn repeated_timer_ticks_send_no_extra_heartbeats() {
     let mut setup = Setup::new(3, THREE);
     setup.config.heartbeat_timeout_ms = 1000;
     let mut s = setup.start();
-    let links = s.leads(&[with_heartbeats(1)]);
+    let links = s.lead(&[with_heartbeats(1)]);
     s.give(zk_core::Input::Tick);
-    s.said_to(links[0]);
+    s.take_sent(links[0]);
     s.give(zk_core::Input::Tick);
-    assert_eq!(s.said_to(links[0]), []);
+    assert_eq!(s.take_sent(links[0]), []);
 }
 
 #[test]
 fn leader_returns_to_election_when_a_quorum_has_a_newer_history() {
     let mut s = Setup::new(3, THREE).start();
     s.all_agree();
-    s.joined(&[info(1), info(2)], z(1, 9));
+    s.connect_followers(&[info(1), info(2)], z(1, 9));
     s.run(TICK_MS);
     assert_eq!(s.peer.status().state, ServerState::Looking);
 }
@@ -276,7 +280,7 @@ fn follower_without_heartbeat_support_is_exempt_from_the_heartbeat_timeout() {
     let mut setup = Setup::new(3, THREE);
     setup.config.heartbeat_timeout_ms = 300;
     let mut s = setup.start();
-    s.leads(&[info(1)]);
+    s.lead(&[info(1)]);
     s.run(SYNC_MS);
     assert_eq!(s.closed, []);
 }
@@ -288,8 +292,8 @@ fn follower_joining_during_a_reconfig_gets_the_proposed_config_in_newleader() {
         Some("server.4=h4:2888:3888:observer;2181"),
         None,
     );
-    let link = s.joined(&[info(1)], z(1, 1))[0];
-    let Some(Packet::NewLeader { config, .. }) = s.said_to(link).pop() else {
+    let link = s.connect_followers(&[info(1)], z(1, 1))[0];
+    let Some(Packet::NewLeader { config, .. }) = s.take_sent(link).pop() else {
         panic!("it is not synchronized");
     };
     assert!(String::from_utf8_lossy(&config.unwrap()).contains("server.4="));
@@ -313,13 +317,13 @@ fn joining_voter_with_a_newer_history_does_not_count_toward_the_epoch_quorum() {
             s.votes(Sid(from), ServerState::Looking, own.vote, own.round);
         }
         let [one, two] = [1, 2].map(|sid| {
-            let link = s.connects();
-            s.hears(link, Packet::FollowerInfo(info(sid)));
+            let link = s.accept_link();
+            s.receive(link, Packet::FollowerInfo(info(sid)));
             link
         });
-        s.has(one, z(1, 1));
-        s.has(two, its_last);
+        s.ack_epoch(one, z(1, 1));
+        s.ack_epoch(two, its_last);
         let is_new_leader = |packet: &Packet| matches!(packet, Packet::NewLeader { .. });
-        assert_eq!(s.said_to(one).iter().any(is_new_leader), goes_on);
+        assert_eq!(s.take_sent(one).iter().any(is_new_leader), goes_on);
     }
 }

@@ -95,7 +95,7 @@ fn session_with_ephemerals_cannot_reconnect_to_a_read_only_server() {
     );
     c.connect(1, Some(&session));
     let why = "a session with ephemeral znodes cannot continue on a read-only server";
-    assert_eq!(c.turned_away, [ClientEvent::Closed(why)]);
+    assert_eq!(c.refused_connect, [ClientEvent::Closed(why)]);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_leader_whose_followers_have_disconnected_hands_out_no_session() {
     c.kill(2);
     c.connect(3, None);
     assert_eq!(
-        c.turned_away,
+        c.refused_connect,
         [ClientEvent::Closed("this leader has lost its quorum")]
     );
     c.run(4000);

@@ -121,7 +121,7 @@ fn leader_removed_by_reconfig_hands_over_without_an_election_and_becomes_a_non_v
 
 /// Runs until leader 3 has sent the commit of its own removal. Returns the cluster, a client of server 2, and the
 /// connection that requested the removal.
-fn removed_just_now() -> (Cluster, (ConnId, ConnectResponse), ConnId) {
+fn with_leader_just_removed() -> (Cluster, (ConnId, ConnectResponse), ConnId) {
     let mut c = three();
     let client = c.connect(2, None);
     let (admin, _) = c.connect(1, None);
@@ -132,7 +132,7 @@ fn removed_just_now() -> (Cluster, (ConnId, ConnectResponse), ConnId) {
 
 #[test]
 fn in_flight_writes_complete_when_reconfig_removes_the_leader() {
-    let (mut c, (conn, _), admin) = removed_just_now();
+    let (mut c, (conn, _), admin) = with_leader_just_removed();
     let before = c.trace.len();
     c.send_all(2, conn, [(1, create("/a", 0)), (2, exists("/a", false))]);
     assert_eq!(c.leader(), Some(1));
@@ -149,7 +149,7 @@ fn in_flight_writes_complete_when_reconfig_removes_the_leader() {
 
 #[test]
 fn removed_leader_defers_a_reconnect_to_its_successor() {
-    let (mut c, (_, session), _) = removed_just_now();
+    let (mut c, (_, session), _) = with_leader_just_removed();
     let before = c.trace.len();
     let (conn, welcome) = c.connect(3, Some(&session));
     assert_eq!(welcome.session, session.session);
@@ -352,7 +352,7 @@ fn server_that_was_down_during_a_reconfig_learns_the_new_config_on_restart() {
 }
 
 /// Returns a reconfiguration request that changes the client port of server 2.
-fn moves() -> (i32, Request) {
+fn change_client_port() -> (i32, Request) {
     let moved = line(2).replace("2181", "2182");
     (1, change(Some(&moved), None, -1))
 }
@@ -384,7 +384,7 @@ fn follower_syncing_during_a_reconfig_activates_the_config_only_on_commit() {
     c.run_until(|c| says(c, "1 is Following, discovery, leader 3"));
     // Pause server 2, so that the reconfiguration stays uncommitted while server 1 synchronizes.
     c.pause(2);
-    c.send_until(3, admin, moves(), "3 says PROPOSAL");
+    c.send_until(3, admin, change_client_port(), "3 says PROPOSAL");
     c.run_until(|c| says(c, "1 is Following, broadcast, leader 3"));
     let configs = c.status(1).configs.unwrap();
     assert_eq!(configs.committed.version, 0, "nobody has committed another");
@@ -398,7 +398,7 @@ fn follower_syncing_during_a_reconfig_activates_the_config_only_on_commit() {
 fn uncommitted_config_is_recovered_from_the_txn_log_when_the_config_files_are_lost() {
     let mut c = three();
     let (admin, _) = c.connect(2, None);
-    c.send_until(2, admin, moves(), "1 says Ack(");
+    c.send_until(2, admin, change_client_port(), "1 says Ack(");
     c.power_fails(&[1]);
     c.lose_config_files(1);
     c.boot(1);
@@ -439,7 +439,7 @@ fn reconfig_truncated_from_the_log_is_no_longer_the_pending_config() {
     let (admin, _) = c.connect(3, None);
     c.pause(1);
     c.pause(2);
-    let (xid, request) = moves();
+    let (xid, request) = change_client_port();
     c.send(3, admin, xid, request);
     c.power_fails(&[3]);
     for sid in [1, 2] {
@@ -505,7 +505,7 @@ fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
     }
     c.run(3000);
     for sid in [4, 5] {
-        c.back(sid);
+        c.end_cut_off(sid);
     }
     c.run(5000);
     for sid in [4, 5] {

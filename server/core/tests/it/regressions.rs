@@ -23,7 +23,7 @@ fn announces(c: &Cluster, epoch: u32) -> bool {
 /// The second highest of `voters` tries to lead twice. Each time, the power fails after it has stored its new
 /// `acceptedEpoch` and before any learner has received it. The other servers then establish a lower epoch without it.
 #[track_caller]
-fn a_promise_of_one(voters: i64) {
+fn check_unannounced_epoch(voters: i64) {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
     let mut c = Cluster::new(&(1..=voters).map(line).collect::<String>());
     let all: Vec<i64> = (1..=voters).collect();
@@ -72,12 +72,12 @@ fn a_promise_of_one(voters: i64) {
 
 #[test]
 fn voter_of_three_that_accepted_an_unestablished_epoch_rejoins_the_quorum() {
-    a_promise_of_one(3);
+    check_unannounced_epoch(3);
 }
 
 #[test]
 fn voter_of_five_that_accepted_an_unestablished_epoch_rejoins_the_quorum() {
-    a_promise_of_one(5);
+    check_unannounced_epoch(5);
 }
 
 /// Whether the next input tells server 3 that server `from` follows it.
@@ -103,7 +103,7 @@ fn elected_and_emptied() -> Cluster {
     c.autocreate = false;
     for sid in [1, 2, 3] {
         c.start(sid);
-        c.form(sid);
+        c.bootstrap(sid);
         if sid == 1 {
             c.kill(1);
         }

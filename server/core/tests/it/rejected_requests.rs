@@ -13,7 +13,7 @@ use crate::helpers::{create, exists, three};
 const CLOSED: (i32, i32) = (i32::MIN, 0);
 
 /// Returns the error code of an `exists` request for `path` on server 1.
-fn look(c: &mut Cluster, path: &str) -> i32 {
+fn exists_code(c: &mut Cluster, path: &str) -> i32 {
     let (conn, _) = c.connect(1, None);
     c.send(1, conn, 1, exists(path, false));
     c.headers(conn)[0].1
@@ -27,7 +27,7 @@ fn requests_after_close_session_are_not_executed() {
         let late = create("/late", 0);
         c.send_all(sid, conn, [(1, Request::CloseSession), (2, late)]);
         assert_eq!(c.headers(conn), [(1, 0), CLOSED], "{sid}");
-        assert_eq!(look(&mut c, "/late"), -101, "{sid}");
+        assert_eq!(exists_code(&mut c, "/late"), -101, "{sid}");
     }
 }
 
@@ -60,7 +60,7 @@ fn unknown_or_internal_opcode_fails_in_order_and_closes_the_connection() {
         assert_eq!(c.take(conn), [], "the write comes first");
         c.resume(3, |_| {});
         assert_eq!(c.headers(conn), [(1, 0), (2, -6), CLOSED]);
-        assert_eq!(look(&mut c, path), 0);
+        assert_eq!(exists_code(&mut c, path), 0);
     }
 }
 

@@ -93,7 +93,7 @@ fn observer_with_a_pending_promotion_refuses_a_leadership_offer() {
     let offer = Packet::Transfer(TransferPacket::Offer(z(1, 2)));
     says(&mut s, link, [activate(z(1, 2), VOTER, 3), offer]);
     assert_eq!(
-        s.said_to(link).pop(),
+        s.take_sent(link).pop(),
         Some(Packet::Transfer(TransferPacket::Refused))
     );
 }

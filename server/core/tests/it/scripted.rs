@@ -84,7 +84,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
 }
 
 /// Returns the handshake of a follower whose release does not support leadership transfers.
-pub(crate) fn older(sid: i64) -> LearnerInfo {
+pub(crate) fn old_release(sid: i64) -> LearnerInfo {
     LearnerInfo {
         supports_transfer: false,
         ..info(sid)
@@ -199,7 +199,7 @@ impl ScriptedServer {
     }
 
     /// Passes `input` to the server, and returns the packets that it sends before any disk operation has completed.
-    pub(crate) fn said_at_once(&mut self, input: Input) -> Vec<Packet> {
+    pub(crate) fn sent_before_flush(&mut self, input: Input) -> Vec<Packet> {
         let mut out = Outputs::new();
         self.peer.handle(at(self.now_ms), input, &mut out);
         let mut said = Vec::new();
@@ -273,12 +273,12 @@ impl ScriptedServer {
     }
 
     /// Returns the disk operation that waits for the test to complete it.
-    pub(crate) fn asked_of_disk(&self) -> Option<&DiskOp> {
+    pub(crate) fn pending_disk_op(&self) -> Option<&DiskOp> {
         self.disk.front().map(|(_, op)| op)
     }
 
     /// Completes the oldest pending disk operation with the input that `answer` builds.
-    pub(crate) fn disk_answers(&mut self, answer: impl FnOnce(DiskSeq) -> Input) {
+    pub(crate) fn complete_disk_op(&mut self, answer: impl FnOnce(DiskSeq) -> Input) {
         let (seq, _) = self.disk.pop_front().unwrap();
         self.give(answer(seq));
     }
@@ -301,14 +301,14 @@ impl ScriptedServer {
     }
 
     /// Takes the packets that the server has sent on `link` since the last call, without pings.
-    pub(crate) fn said_to(&mut self, link: LinkId) -> Vec<Packet> {
+    pub(crate) fn take_sent(&mut self, link: LinkId) -> Vec<Packet> {
         let said = self.said.extract_if(.., |(to, _)| *to == link);
         let said = said.map(|(_, packet)| packet);
         said.filter(|packet| !matches!(packet, Packet::Ping { .. }))
             .collect()
     }
 
-    /// Returns the number of pings that the server has sent on `link` since the last call of [`Self::said_to`].
+    /// Returns the number of pings that the server has sent on `link` since the last call of [`Self::take_sent`].
     pub(crate) fn pings(&self, link: LinkId) -> usize {
         let pings =
             |(to, packet): &&(LinkId, Packet)| *to == link && matches!(packet, Packet::Ping { .. });
@@ -372,7 +372,7 @@ impl ScriptedServer {
     }
 
     /// Opens a learner's connection to the server's quorum port.
-    pub(crate) fn connects(&mut self) -> LinkId {
+    pub(crate) fn accept_link(&mut self) -> LinkId {
         let link = LinkId(self.next_link);
         self.next_link += 2;
         self.give(Input::LearnerConnected { link });
@@ -380,55 +380,59 @@ impl ScriptedServer {
     }
 
     /// Delivers a packet from the learner on `link`.
-    pub(crate) fn hears(&mut self, link: LinkId, packet: Packet) {
+    pub(crate) fn receive(&mut self, link: LinkId, packet: Packet) {
         self.give(Input::LearnerPacket { link, packet });
     }
 
     /// Tells the server that `link` was closed.
-    pub(crate) fn breaks(&mut self, link: LinkId) {
+    pub(crate) fn close_link(&mut self, link: LinkId) {
         self.give(Input::LinkClosed { link });
     }
 
     /// Connects followers whose logs end at `last`, and runs their handshakes until they have to acknowledge NEWLEADER.
-    pub(crate) fn joined(&mut self, learners: &[LearnerInfo], last: Zxid) -> Vec<LinkId> {
+    pub(crate) fn connect_followers(
+        &mut self,
+        learners: &[LearnerInfo],
+        last: Zxid,
+    ) -> Vec<LinkId> {
         let joined = |info: &LearnerInfo| {
-            let link = self.connects();
-            self.hears(link, Packet::FollowerInfo(info.clone()));
+            let link = self.accept_link();
+            self.receive(link, Packet::FollowerInfo(info.clone()));
             link
         };
         let links: Vec<LinkId> = learners.iter().map(joined).collect();
         for link in &links {
-            self.has(*link, last);
+            self.ack_epoch(*link, last);
         }
         links
     }
 
     /// Delivers a learner's ACKEPOCH, which reports `last_zxid` as the end of its log.
-    pub(crate) fn has(&mut self, link: LinkId, last_zxid: Zxid) {
+    pub(crate) fn ack_epoch(&mut self, link: LinkId, last_zxid: Zxid) {
         let current_epoch = Some(last_zxid.epoch());
         let packet = Packet::AckEpoch {
             last_zxid,
             current_epoch,
         };
-        self.hears(link, packet);
+        self.receive(link, packet);
     }
 
     /// Makes the learners on `links` acknowledge NEWLEADER and UPTODATE.
-    pub(crate) fn serve(&mut self, links: &[LinkId]) {
+    pub(crate) fn finish_sync(&mut self, links: &[LinkId]) {
         let begin = Zxid::new(self.peer.status().epoch, 0);
         for _ in ["NEWLEADER", "UPTODATE"] {
             for link in links {
-                self.hears(*link, Packet::Ack(begin));
+                self.receive(*link, Packet::Ack(begin));
             }
         }
     }
 
     /// Elects this server and synchronizes `followers`, so that it serves as their leader. Returns their links.
-    pub(crate) fn leads(&mut self, followers: &[LearnerInfo]) -> Vec<LinkId> {
+    pub(crate) fn lead(&mut self, followers: &[LearnerInfo]) -> Vec<LinkId> {
         self.all_agree();
         let last = self.peer.status().zxid_logged;
-        let links = self.joined(followers, last);
-        self.serve(&links);
+        let links = self.connect_followers(followers, last);
+        self.finish_sync(&links);
         assert!(self.peer.status().serving);
         links
     }
@@ -437,7 +441,7 @@ impl ScriptedServer {
     pub(crate) fn ack(&mut self, links: &[LinkId]) {
         for link in links {
             if let Some(zxid) = self.proposed.get(link).copied() {
-                self.hears(*link, Packet::Ack(zxid));
+                self.receive(*link, Packet::Ack(zxid));
             }
         }
     }

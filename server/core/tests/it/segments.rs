@@ -14,7 +14,7 @@ fn leader() -> (ScriptedServer, LinkId) {
     let mut setup = Setup::new(3, THREE);
     setup.config.history.len = 2;
     let mut s = setup.start();
-    let links = s.leads(&[info(2)]);
+    let links = s.lead(&[info(2)]);
     let client = s.client();
     s.ack(&links);
     for xid in 1..=8 {
@@ -32,13 +32,13 @@ fn join(s: &mut ScriptedServer, last: Zxid) -> LinkId {
         ..process(1, 7)
     };
     info.instance.as_mut().unwrap().has_timeline = true;
-    let link = s.joined(&[info], last)[0];
-    s.said_to(link);
+    let link = s.connect_followers(&[info], last)[0];
+    s.take_sent(link);
     link
 }
 
 fn reads_segment(s: &ScriptedServer) -> bool {
-    let Some(DiskOp::ReadLog { is_segment, .. }) = s.asked_of_disk() else {
+    let Some(DiskOp::ReadLog { is_segment, .. }) = s.pending_disk_op() else {
         panic!("the log is not read");
     };
     *is_segment
@@ -47,12 +47,12 @@ fn reads_segment(s: &ScriptedServer) -> bool {
 /// Completes the read of a segment with `entries`, and returns the packets that the leader then sends.
 fn answer(s: &mut ScriptedServer, link: LinkId, entries: Vec<LogEntry>) -> Vec<Packet> {
     assert!(reads_segment(s));
-    let Some(DiskOp::ReadLog { after, .. }) = s.asked_of_disk() else {
+    let Some(DiskOp::ReadLog { after, .. }) = s.pending_disk_op() else {
         unreachable!();
     };
     let found = Some((*after, entries));
-    s.disk_answers(|seq| Input::LogRead { seq, link, found });
-    s.said_to(link)
+    s.complete_disk_op(|seq| Input::LogRead { seq, link, found });
+    s.take_sent(link)
 }
 
 fn entries(counters: impl IntoIterator<Item = u32>) -> Vec<LogEntry> {
@@ -65,8 +65,8 @@ fn segments_follow_each_other_until_one_reaches_the_history_in_memory() {
     let link = join(&mut s, z(1, 1));
     let said = answer(&mut s, link, entries(2..=4));
     assert_eq!(said.last(), Some(&Packet::SegmentEnd(z(1, 4))));
-    assert!(s.asked_of_disk().is_none(), "it waits for the follower");
-    s.has(link, z(1, 4));
+    assert!(s.pending_disk_op().is_none(), "it waits for the follower");
+    s.ack_epoch(link, z(1, 4));
     let said = answer(&mut s, link, entries(5..=9));
     let commits = said.iter().filter(|p| matches!(p, Packet::Commit(_)));
     assert!(
@@ -83,7 +83,7 @@ fn segment_ends_before_a_hole_and_is_not_sent_across_one() {
     let link = join(&mut s, z(1, 1));
     let said = answer(&mut s, link, entries([2, 3, 5]));
     assert_eq!(said.last(), Some(&Packet::SegmentEnd(z(1, 3))));
-    s.has(link, z(1, 3));
+    s.ack_epoch(link, z(1, 3));
     assert_eq!(answer(&mut s, link, entries(5..=9)), []);
     assert!(!reads_segment(&s));
 }
@@ -107,7 +107,7 @@ fn follower_that_the_quorum_needs_gets_no_further_segment() {
     let (mut s, other) = leader();
     let link = join(&mut s, z(1, 1));
     answer(&mut s, link, entries(2..=4));
-    s.breaks(other);
-    s.has(link, z(1, 4));
+    s.close_link(other);
+    s.ack_epoch(link, z(1, 4));
     assert!(!reads_segment(&s));
 }

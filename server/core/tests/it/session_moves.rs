@@ -1,7 +1,7 @@
 //! Tests that a connection survives a leader change only if its session provably has not moved to another server.
 
 use crate::helpers::{create, exists, three};
-use crate::suspended_connections::{MOVED, part};
+use crate::suspended_connections::{MOVED, isolate_server_1};
 use crate::syncs::sync;
 
 #[test]
@@ -10,7 +10,7 @@ fn a_delayed_write_is_not_executed_after_its_client_has_moved_and_synced() {
         let mut c = three();
         let (stays, _) = c.connect(1, None);
         let (old, session) = c.connect(1, None);
-        part(&mut c);
+        isolate_server_1(&mut c);
         c.send(1, old, 1, create("/late", 0));
         let (new, _) = c.connect(2, Some(&session));
         c.send_all(2, new, [(1, sync()), (2, exists("/late", false))]);

@@ -428,7 +428,7 @@ fn read_only_server_refuses_read_write_clients_and_sessions_with_ephemerals() {
     for (wants, old) in [(false, None), (true, Some(&global))] {
         c.wants_read_only = wants;
         assert!(refused(&c.connect(1, old).1));
-        refusals.append(&mut c.turned_away);
+        refusals.append(&mut c.refused_connect);
     }
     assert_eq!(
         refusals,

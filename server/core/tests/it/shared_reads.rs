@@ -20,7 +20,7 @@ fn leader() -> (ScriptedServer, Vec<LinkId>, ConnId) {
 
 fn leader_from(setup: Setup) -> (ScriptedServer, Vec<LinkId>, ConnId) {
     let mut s = setup.start();
-    let links = s.leads(&[info(1), info(2)]);
+    let links = s.lead(&[info(1), info(2)]);
     let conn = s.client();
     s.ack(&links);
     s.asks(conn, 1, create("/a", 0));
@@ -176,7 +176,7 @@ fn reads_are_not_served_under_the_shared_lock_after_session_close_session_move_o
         |s, _, conn| s.asks(conn, 2, Request::CloseSession),
         |s, links, _| {
             let (session, timeout_ms) = s.peer.database().sessions().next().unwrap();
-            s.hears(
+            s.receive(
                 links[0],
                 Packet::Revalidate {
                     session,
@@ -185,7 +185,7 @@ fn reads_are_not_served_under_the_shared_lock_after_session_close_session_move_o
             );
         },
         |s, links, conn| {
-            links.iter().for_each(|link| s.breaks(*link));
+            links.iter().for_each(|link| s.close_link(*link));
             s.run(TICK_MS);
             assert!(!s.peer.status().serving);
             s.asks(conn, 2, Request::Ping);

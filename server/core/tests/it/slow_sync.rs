@@ -21,7 +21,7 @@ fn report_progress(s: &mut ScriptedServer, link: LinkId, ticks: u64) {
     s.mute.extend([link]);
     for _ in 0..ticks {
         s.run(TICK_MS);
-        s.hears(
+        s.receive(
             link,
             Packet::PingReply {
                 zxid: Zxid::ZERO,
@@ -35,7 +35,7 @@ fn report_progress(s: &mut ScriptedServer, link: LinkId, ticks: u64) {
 fn learner_sync_times_out_only_when_it_stops_making_progress() {
     let mut s = Setup::new(3, THREE).start();
     s.all_agree();
-    let link = s.joined(&[current(1)], Zxid::ZERO)[0];
+    let link = s.connect_followers(&[current(1)], Zxid::ZERO)[0];
     report_progress(&mut s, link, 3 * TIMEOUT_TICKS);
     assert!(!s.has_closed(link));
     s.run(TIMEOUT_TICKS * TICK_MS);
@@ -45,14 +45,14 @@ fn learner_sync_times_out_only_when_it_stops_making_progress() {
 #[test]
 fn a_follower_may_lag_by_more_than_the_sync_limit_while_it_makes_progress() {
     let mut s = Setup::new(3, THREE).start();
-    let link = s.leads(&[current(1)])[0];
+    let link = s.lead(&[current(1)])[0];
     for _ in 0..10 {
         s.client();
     }
     report_progress(&mut s, link, 3 * SYNC_LIMIT);
     s.mute.clear();
     for counter in 1..=10 {
-        s.hears(link, Packet::Ack(z(1, counter)));
+        s.receive(link, Packet::Ack(z(1, counter)));
         s.client();
         s.run(TICK_MS);
     }
@@ -67,7 +67,7 @@ fn concurrent_snap_sync_limit_delays_an_observer_but_not_a_voter() {
     setup.config.history.concurrent_snapshots = 1;
     setup.config.history.len = 1;
     let mut s = setup.start();
-    let follower = s.leads(&[info(1)]);
+    let follower = s.lead(&[info(1)]);
     for _ in 0..3 {
         s.client();
         s.ack(&follower);
@@ -78,13 +78,13 @@ fn concurrent_snap_sync_limit_delays_an_observer_but_not_a_voter() {
         Packet::FollowerInfo(info(2)),
     ]
     .map(|first| {
-        let link = s.connects();
-        s.hears(link, first);
-        s.has(link, Zxid::ZERO);
+        let link = s.accept_link();
+        s.receive(link, first);
+        s.ack_epoch(link, Zxid::ZERO);
         link
     });
     let has_history = |s: &mut ScriptedServer, link| {
-        s.said_to(link)
+        s.take_sent(link)
             .iter()
             .any(|p| matches!(p, Packet::NewLeader { .. }))
     };
@@ -92,8 +92,8 @@ fn concurrent_snap_sync_limit_delays_an_observer_but_not_a_voter() {
         links.map(|link| has_history(&mut s, link)),
         [true, false, true]
     );
-    s.hears(links[0], Packet::Ack(z(1, 0)));
-    s.breaks(links[2]);
+    s.receive(links[0], Packet::Ack(z(1, 0)));
+    s.close_link(links[2]);
     s.run(200);
     assert!(has_history(&mut s, links[1]));
 }
@@ -103,10 +103,10 @@ fn leader_steps_down_if_its_followers_only_keep_reconnecting_without_a_promise()
     let mut s = Setup::new(3, THREE).start();
     s.all_agree();
     for _ in 0..2 * INIT_LIMIT {
-        let link = s.connects();
-        s.hears(link, Packet::FollowerInfo(current(1)));
+        let link = s.accept_link();
+        s.receive(link, Packet::FollowerInfo(current(1)));
         s.run(TICK_MS);
-        s.breaks(link);
+        s.close_link(link);
     }
     assert_eq!(s.reported("RoleLost"), 1);
 }

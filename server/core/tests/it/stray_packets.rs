@@ -8,7 +8,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Sid, Xid, Zxid};
 
 use crate::helpers::{THREE, create};
-use crate::learner::{learns, new_leader, reconfig, says, serves};
+use crate::learner::{new_leader, reconfig, says, serves, start_learner};
 use crate::scripted::{ScriptedServer, Setup, entry, no_change, z};
 
 pub(crate) const BEAT: Heartbeat = Heartbeat {
@@ -85,11 +85,11 @@ fn duplicate_commit_packet_is_ignored() {
         [proposal(first), commit.clone(), commit.clone()],
     );
     assert!(s.peer.status().serving);
-    assert_eq!(s.said_to(link), [Packet::Ack(first)]);
+    assert_eq!(s.take_sent(link), [Packet::Ack(first)]);
 
     let mut setup = Setup::new(1, THREE);
     setup.log = vec![first];
-    let (mut s, link) = learns(setup, 2);
+    let (mut s, link) = start_learner(setup, 2);
     let diff = [
         Packet::Diff(second),
         proposal(first),
@@ -124,7 +124,7 @@ fn leadership_offer_is_accepted_only_by_a_caught_up_voter_with_nothing_uncommitt
             link,
             [Packet::Transfer(TransferPacket::Offer(offered))],
         );
-        assert_eq!(s.said_to(link).last(), Some(&Packet::Transfer(answer)));
+        assert_eq!(s.take_sent(link).last(), Some(&Packet::Transfer(answer)));
     }
 }
 
@@ -156,19 +156,19 @@ fn new_epoch_is_reported_as_a_rollover_under_the_same_leader_and_as_a_transfer_o
 fn ackepoch_for_an_already_accepted_epoch_omits_the_current_epoch() {
     let mut setup = Setup::new(1, THREE);
     setup.log = vec![z(1, 1)];
-    let (mut s, link) = learns(setup, 1);
+    let (mut s, link) = start_learner(setup, 1);
     let again = Packet::AckEpoch {
         last_zxid: z(1, 1),
         current_epoch: None,
     };
-    assert_eq!(s.said_to(link).last(), Some(&again));
+    assert_eq!(s.take_sent(link).last(), Some(&again));
 }
 
 #[test]
 fn server_with_a_damaged_history_rejects_diff_sync() {
     let mut setup = Setup::new(1, THREE);
     setup.history_state = HistoryState::Damaged;
-    let (mut s, link) = learns(setup, 1);
+    let (mut s, link) = start_learner(setup, 1);
     says(&mut s, link, [Packet::Diff(z(1, 1))]);
     assert!(s.has_closed(link));
 }
@@ -178,11 +178,14 @@ fn newleader_is_not_acknowledged_before_the_disk_has_the_history() {
     for history_state in [HistoryState::Lost, HistoryState::Whole] {
         let mut setup = Setup::new(1, THREE);
         setup.history_state = history_state;
-        let (mut s, link) = learns(setup, 1);
+        let (mut s, link) = start_learner(setup, 1);
         says(&mut s, link, [Packet::Diff(Zxid::ZERO)]);
         let packet = new_leader(1);
-        assert_eq!(s.said_at_once(Input::LeaderPacket { link, packet }), []);
-        assert_eq!(s.said_to(link).last(), Some(&Packet::Ack(z(1, 0))));
+        assert_eq!(
+            s.sent_before_flush(Input::LeaderPacket { link, packet }),
+            []
+        );
+        assert_eq!(s.take_sent(link).last(), Some(&Packet::Ack(z(1, 0))));
     }
 }
 
@@ -195,10 +198,10 @@ fn follower_echoes_heartbeats_and_leaves_a_silent_leader_once_a_peer_is_looking(
     };
     let (mut s, link) = serves(setup());
     says(&mut s, link, [Packet::Heartbeat(BEAT)]);
-    let said = s.said_to(link);
+    let said = s.take_sent(link);
     assert!(matches!(said[..], [Packet::Heartbeat(beat)] if beat.stamp == BEAT.stamp));
 
-    let (mut s, link) = learns(setup(), 1);
+    let (mut s, link) = start_learner(setup(), 1);
     let packets = [
         Packet::Diff(Zxid::ZERO),
         new_leader(1),
@@ -227,7 +230,7 @@ fn pending_request_gets_no_reply_from_an_unrelated_committed_txn_of_its_session(
     for (request, other_xid) in [(create("/a", 0), 9), (Request::CloseSession, 1)] {
         let (mut s, link) = follower();
         let client = s.client();
-        let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
+        let Some(Packet::Request(begins)) = s.take_sent(link).pop() else {
             panic!("the leader is asked for a session");
         };
         let commit = |s: &mut ScriptedServer, zxid, xid, body| {
@@ -255,7 +258,7 @@ fn pending_request_gets_no_reply_from_an_unrelated_committed_txn_of_its_session(
 
 #[test]
 fn election_after_a_sync_timeout_still_waits_for_the_old_leaders_vote() {
-    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    let (mut s, link) = start_learner(Setup::new(1, THREE), 1);
     s.run(crate::scripted::INIT_LIMIT * crate::scripted::TICK_MS);
     assert!(s.has_closed(link));
     let own = s.votes.last().cloned().unwrap();

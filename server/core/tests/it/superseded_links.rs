@@ -6,27 +6,27 @@ use zk_wire::Zxid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
 use crate::helpers::THREE;
-use crate::scripted::{ScriptedServer, Setup, info, older, process, z};
+use crate::scripted::{ScriptedServer, Setup, info, old_release, process, z};
 
 fn leader_of(first: LearnerInfo) -> (ScriptedServer, LinkId) {
     let mut s = Setup::new(3, THREE).start();
-    let link = s.leads(&[first, info(2)])[0];
+    let link = s.lead(&[first, info(2)])[0];
     (s, link)
 }
 
 #[test]
 fn a_delayed_ack_of_a_truncated_transaction_commits_nothing() {
-    for follower in [process(1, 7), info(1), older(1)] {
+    for follower in [process(1, 7), info(1), old_release(1)] {
         let (mut s, old) = leader_of(follower.clone());
         s.client();
-        let new = s.joined(&[follower], z(1, 1))[0];
+        let new = s.connect_followers(&[follower], z(1, 1))[0];
         let is_truncated = |packet: &Packet| matches!(packet, Packet::Trunc(_) | Packet::Snap(_));
-        assert!(s.said_to(new).iter().any(is_truncated));
+        assert!(s.take_sent(new).iter().any(is_truncated));
         assert!(s.has_closed(old));
 
-        s.hears(old, Packet::Ack(z(1, 1)));
+        s.receive(old, Packet::Ack(z(1, 1)));
         assert!(s.peer.status().zxid_applied < z(1, 1));
-        s.serve(&[new]);
+        s.finish_sync(&[new]);
         s.ack(&[new]);
         assert_eq!(s.peer.status().zxid_applied, z(1, 1));
     }
@@ -35,9 +35,9 @@ fn a_delayed_ack_of_a_truncated_transaction_commits_nothing() {
 #[test]
 fn clone_of_a_running_follower_is_rejected_as_a_duplicate_id() {
     let (mut s, original) = leader_of(process(1, 7));
-    let clone = s.connects();
-    s.hears(clone, Packet::FollowerInfo(process(1, 8)));
-    assert_eq!(s.said_to(clone), [Packet::DuplicateId]);
+    let clone = s.accept_link();
+    s.receive(clone, Packet::FollowerInfo(process(1, 8)));
+    assert_eq!(s.take_sent(clone), [Packet::DuplicateId]);
     assert!(s.has_closed(clone) && !s.has_closed(original));
 }
 
@@ -45,11 +45,11 @@ fn clone_of_a_running_follower_is_rejected_as_a_duplicate_id() {
 fn a_restarted_follower_is_admitted_when_its_old_link_ends() {
     let (mut s, old) = leader_of(process(1, 7));
     s.mute.push(old);
-    let new = s.connects();
-    s.hears(new, Packet::FollowerInfo(process(1, 8)));
-    assert_eq!(s.said_to(new), []);
-    s.breaks(old);
-    s.has(new, Zxid::ZERO);
-    s.serve(&[new]);
-    assert!(s.said_to(new).contains(&Packet::UpToDate));
+    let new = s.accept_link();
+    s.receive(new, Packet::FollowerInfo(process(1, 8)));
+    assert_eq!(s.take_sent(new), []);
+    s.close_link(old);
+    s.ack_epoch(new, Zxid::ZERO);
+    s.finish_sync(&[new]);
+    assert!(s.take_sent(new).contains(&Packet::UpToDate));
 }

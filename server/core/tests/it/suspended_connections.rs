@@ -73,7 +73,7 @@ fn write_committed_across_a_leader_change_is_answered_from_the_history() {
     assert_eq!(c.status(1).zxid_applied.as_u64(), before);
     c.kill(3);
     assert_eq!(c.take(one), [], "nobody can know yet that it is committed");
-    c.back(2);
+    c.end_cut_off(2);
     c.run(2900);
     assert_eq!(
         c.full_headers(one),
@@ -159,7 +159,7 @@ fn leader_loss_closes_connections_but_keeps_sessions_if_waiting_for_a_leader_is_
 }
 
 /// Breaks the link from server 1 to its leader, and pauses server 1 as soon as it has started an election.
-pub(crate) fn part(c: &mut Cluster) {
+pub(crate) fn isolate_server_1(c: &mut Cluster) {
     let before = c.trace.len();
     c.link_breaks(1);
     c.run_until(|c| {
@@ -174,7 +174,7 @@ fn rejoining_the_same_leader_closes_only_connections_with_in_flight_writes() {
     let (mut c, [reads, ..]) = three();
     let (writes, _) = c.connect(1, None);
     c.send_until(1, writes, (1, create("/once-", 2)), "1 says REQUEST");
-    part(&mut c);
+    isolate_server_1(&mut c);
     c.resume(1, |_| {});
     c.run(2000);
     assert_eq!(c.take(writes), [UNKNOWABLE]);
@@ -186,7 +186,7 @@ fn rejoining_the_same_leader_closes_only_connections_with_in_flight_writes() {
 fn connection_awaiting_a_leader_is_closed_without_executing_its_requests_if_its_session_moved() {
     let (mut c, _) = three();
     let [(closes, first), (silent, second)] = [(); 2].map(|()| c.connect(1, None));
-    part(&mut c);
+    isolate_server_1(&mut c);
     let [(one, _), (two, _)] = [first, second].map(|session| c.connect(2, Some(&session)));
     c.send(2, two, 1, create("/a", 0));
     c.send(1, closes, 1, Request::CloseSession);
@@ -214,7 +214,7 @@ fn connection_with_watches_awaiting_a_leader_is_closed_after_a_snap_sync() {
     c.run(1000);
     c.send(1, watches, 1, exists("/b1", true));
     assert_eq!(c.headers(watches), [(1, -101)]);
-    part(&mut c);
+    isolate_server_1(&mut c);
     c.transfer(3, Some(2));
     write(&mut c, "b");
     c.resume(1, |_| {});
@@ -251,7 +251,7 @@ fn old_connection_of_a_moved_session_is_not_kept_open_on_leader_loss() {
 fn rejoining_server_closes_connections_of_sessions_that_moved_meanwhile() {
     let (mut c, [stays, ..]) = three();
     let (old, session) = c.connect(1, None);
-    part(&mut c);
+    isolate_server_1(&mut c);
     let (new, _) = c.connect(2, Some(&session));
     c.resume(1, |_| {});
     c.run(2000);
@@ -332,7 +332,7 @@ fn a_ping_during_a_long_election_is_answered_when_the_lease_is_renewed() {
     c.send(1, pings, -2, Request::Ping);
     c.send(1, pings, 1, create("/a", 0));
     assert_eq!(c.headers(pings), []);
-    c.back(2);
+    c.end_cut_off(2);
     c.run(1600);
     assert_eq!(c.headers(pings), [(-2, 0), (1, 0)]);
     assert_eq!(c.take(silent), []);
@@ -352,7 +352,7 @@ fn write_truncated_from_the_old_leader_is_executed_once_and_clients_stay_connect
     c.start(2);
     c.run(1500);
     assert_eq!(c.leader(), Some(2));
-    c.back(3);
+    c.end_cut_off(3);
     c.run(1000);
     let trace = c.trace.join("\n");
     assert!(trace.contains("Trunc"), "{trace}");

@@ -28,7 +28,7 @@ impl Load {
         setup.config.limits.disk_backlog_bytes = QUEUE_BYTES;
         setup.config.session_timeout_min_ms = (8 * DELAY_MAX_MS).try_into().unwrap();
         let mut leader = setup.start();
-        let follower = leader.leads(&[info(1)]);
+        let follower = leader.lead(&[info(1)]);
         let conn = leader.client();
         leader.ack(&follower);
         let mut load = Self {
@@ -46,13 +46,13 @@ impl Load {
 
     /// Begins a synchronization of server 2, which then stays silent.
     fn join(&mut self) -> LinkId {
-        let link = self.leader.joined(&[info(2)], Zxid::ZERO)[0];
+        let link = self.leader.connect_followers(&[info(2)], Zxid::ZERO)[0];
         self.leader.mute.extend([link]);
         link
     }
 
     fn rejoin(&mut self, old: LinkId) -> LinkId {
-        self.leader.breaks(old);
+        self.leader.close_link(old);
         self.join()
     }
 
@@ -102,13 +102,13 @@ fn pacing_ends_when_the_learner_disconnects_or_catches_up() {
     let first = load.join();
     let second = load.rejoin(first);
     assert!(load.is_paced());
-    load.leader.breaks(second);
+    load.leader.close_link(second);
     assert!(!load.is_paced());
 
     let third = load.join();
     assert!(load.is_paced());
     load.leader.mute.clear();
-    load.leader.serve(&[third]);
+    load.leader.finish_sync(&[third]);
     load.writes_in(TICK_MS / 2);
     assert!(!load.is_paced());
     load.rejoin(third);

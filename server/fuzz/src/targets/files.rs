@@ -183,7 +183,7 @@ fn snapshot_body(data: &[u8]) {
 }
 
 /// Writes a valid data directory, and returns the contents of its files whose names start with `prefix`.
-fn made(prefix: &str) -> Vec<Vec<u8>> {
+fn valid_files(prefix: &str) -> Vec<Vec<u8>> {
     let dir = DataDir::with(&[]);
     let Some(mut storage) = open(&dir) else {
         return Vec::new();
@@ -207,9 +207,9 @@ fn made(prefix: &str) -> Vec<Vec<u8>> {
 }
 
 fn log_file_seeds() -> Vec<Vec<u8>> {
-    made("log.")
+    valid_files("log.")
 }
 
 fn snapshot_file_seeds() -> Vec<Vec<u8>> {
-    made("snapshot.")
+    valid_files("snapshot.")
 }

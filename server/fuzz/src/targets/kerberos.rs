@@ -52,10 +52,13 @@ fn keytab(data: &[u8]) {
 }
 
 /// Accepts a client's first GSSAPI token as the fixture's service.
-fn begin(made_up: &KerberosFixture, token: &[u8]) -> Result<(Accepted, Vec<u8>), KerberosError> {
-    let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
+fn accept_first_token(
+    fixture: &KerberosFixture,
+    token: &[u8],
+) -> Result<(Accepted, Vec<u8>), KerberosError> {
+    let keytab = Keytab::read(&fixture.keytab).expect("a keytab of our own is read");
     let service = Service {
-        principal: &made_up.service,
+        principal: &fixture.service,
         keytab: &keytab,
         replays: &ReplayCache::default(),
     };
@@ -63,13 +66,13 @@ fn begin(made_up: &KerberosFixture, token: &[u8]) -> Result<(Accepted, Vec<u8>),
 }
 
 fn login(data: &[u8]) {
-    let made_up = KerberosFixture::at(NOW);
+    let fixture = KerberosFixture::at(NOW);
     let tokens = pieces(data);
     let Some((first, further)) = tokens.split_first() else {
         return;
     };
-    for first in [first.to_vec(), made_up.first_token(first)] {
-        let Ok((mut login, answer)) = begin(&made_up, &first) else {
+    for first in [first.to_vec(), fixture.first_token(first)] {
+        let Ok((mut login, answer)) = accept_first_token(&fixture, &first) else {
             continue;
         };
         assert!(!answer.is_empty(), "there is always something to say");
@@ -82,23 +85,25 @@ fn login(data: &[u8]) {
 }
 
 fn login_seeds() -> Vec<Vec<u8>> {
-    let made_up = KerberosFixture::at(NOW);
-    let authenticator = made_up.authenticator(NOW);
-    let whole = made_up.first_token(&authenticator);
+    let fixture = KerberosFixture::at(NOW);
+    let authenticator = fixture.authenticator(NOW);
+    let whole = fixture.first_token(&authenticator);
     let with_more = |first: Vec<u8>| joined(&[first.into(), Bytes::new(), whole.clone().into()]);
     vec![with_more(authenticator), with_more(whole.clone())]
 }
 
 fn answers(data: &[u8]) {
-    let made_up = KerberosFixture::at(NOW);
+    let fixture = KerberosFixture::at(NOW);
     let answers = pieces(data);
     let Some((of_kdc, of_server)) = answers.split_first() else {
         return;
     };
-    if let Err(why) = asked(&made_up, |question| question.parse_reply(of_kdc).map(drop)) {
+    if let Err(why) =
+        with_ticket_request(&fixture, |question| question.parse_reply(of_kdc).map(drop))
+    {
         assert!(!why.to_string().is_empty(), "a refusal says why");
     }
-    let (mut login, _) = connect(&made_up.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
+    let (mut login, _) = connect(&fixture.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
     for answer in of_server {
         if login.step(answer).is_err() {
             break;
@@ -107,18 +112,22 @@ fn answers(data: &[u8]) {
 }
 
 /// Builds a ticket request to the KDC, and passes it to `act`.
-fn asked<T>(made_up: &KerberosFixture, act: impl FnOnce(&TicketRequest) -> T) -> T {
-    let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
-    let own = &made_up.service;
+fn with_ticket_request<T>(fixture: &KerberosFixture, act: impl FnOnce(&TicketRequest) -> T) -> T {
+    let keytab = Keytab::read(&fixture.keytab).expect("a keytab of our own is read");
+    let own = &fixture.service;
     let question = TicketRequest::new(own, own, &keytab, NOW, [1; CONFOUNDER_LEN], [2; 4]);
     act(&question.expect("the keytab has the key"))
 }
 
 fn answers_seeds() -> Vec<Vec<u8>> {
-    let made_up = KerberosFixture::at(NOW);
-    let (mut login, token) = connect(&made_up.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
-    let (mut accepted, proof) = begin(&made_up, &token).expect("a good ticket is taken");
-    let mut answers = vec![asked(&made_up, |question| question.message.clone()), proof];
+    let fixture = KerberosFixture::at(NOW);
+    let (mut login, token) = connect(&fixture.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
+    let (mut accepted, proof) =
+        accept_first_token(&fixture, &token).expect("a good ticket is taken");
+    let mut answers = vec![
+        with_ticket_request(&fixture, |question| question.message.clone()),
+        proof,
+    ];
     let next = answers.last().map(|proof| login.step(proof));
     if let Some(Ok(next)) = next
         && let Ok(AcceptStep::Token(layers)) = accepted.step(&next)

@@ -31,7 +31,7 @@ fn sid(settings: &Settings) -> i64 {
 }
 
 /// Returns the quorum addresses at which the server tries to reach each member.
-fn places(settings: &Settings) -> Vec<String> {
+fn quorum_addresses(settings: &Settings) -> Vec<String> {
     let Mode::Ensemble { membership, .. } = &settings.mode else {
         panic!("standalone")
     };
@@ -57,7 +57,7 @@ fn new_server_uses_temporary_id_until_given_vote() {
     let follows = load();
     assert_eq!((sid(&follows), follows.own_id()), (102, Some(Sid(2))));
     assert_eq!(follows.client, Some(BindAddress::All(6)));
-    assert_eq!(places(&follows)[1], "new2:4 old2:1");
+    assert_eq!(quorum_addresses(&follows)[1], "new2:4 old2:1");
     assert!(
         !follows.reconfig.versions_initial_config,
         "old servers would refuse"
@@ -67,7 +67,10 @@ fn new_server_uses_temporary_id_until_given_vote() {
     let votes = load();
     assert_eq!((sid(&votes), &votes.joining), (2, &None));
     assert_eq!(votes.client, Some(BindAddress::All(6)));
-    assert_eq!(places(&votes), ["new1:4 old1:1", "new2:4", "new3:4 old3:1"]);
+    assert_eq!(
+        quorum_addresses(&votes),
+        ["new1:4 old1:1", "new2:4", "new3:4 old3:1"]
+    );
 
     votes.migration.unwrap().set_vote(false).unwrap();
     assert_eq!(sid(&load()), 102);
@@ -80,7 +83,7 @@ fn migration_settings_are_ignored_once_members_file_lists_new_addresses() {
     fs::write(dir.path().join("members"), moved + "version=100000009\n").unwrap();
     let settings = load(dir.path(), &format!("{OLD}{NEW}")).unwrap();
     assert_eq!((sid(&settings), &settings.migration), (2, &None));
-    assert_eq!(places(&settings), ["new1:4", "new2:4", "new3:4"]);
+    assert_eq!(quorum_addresses(&settings), ["new1:4", "new2:4", "new3:4"]);
 }
 
 #[test]

@@ -12,12 +12,12 @@ pub(crate) const DEADLOCK: &str = "flow deadlock";
 const MEMORY: &str = "client memory";
 
 /// The time for which the server tolerates a full memory budget before it evicts a connection, plus the interval of that check.
-const PATIENCE_US: Us = 2_100_000;
+const EVICTION_DELAY_US: Us = 2_100_000;
 
 /// Returns the longest time for which the server may let a request wait. The server detects a stalled client only after
 /// granting it memory, so each half `budget` of the `stalled_bytes` ahead of the request takes one more eviction round.
 pub(crate) fn wait_max_us(stalled_bytes: u64, budget: u64) -> Us {
-    (2 + stalled_bytes.div_ceil(budget / 2)) * PATIENCE_US
+    (2 + stalled_bytes.div_ceil(budget / 2)) * EVICTION_DELAY_US
 }
 
 /// The memory that the connections of one server keep alive.

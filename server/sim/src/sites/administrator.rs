@@ -64,7 +64,7 @@ impl Sites<'_> {
             _ => {
                 let sid = self.world.operation_dice.between(1, 7);
                 let sid = u8::try_from(sid).unwrap_or(1);
-                self.world.stop_somehow(sid, 100_000)?;
+                self.world.stop_randomly(sid, 100_000)?;
             }
         }
         Ok(())

@@ -34,9 +34,9 @@ struct Run {
     fs: MemFs,
     config: StorageConfig,
     tearing: Tearing,
-    chance: SeededRng,
+    rng: SeededRng,
     model: Model,
-    underway: InFlightEffects,
+    in_flight: InFlightEffects,
 }
 
 fn config(separate: bool) -> StorageConfig {
@@ -53,17 +53,17 @@ impl Run {
             fs: MemFs::default(),
             config: config(seed % 2 == 1),
             tearing: [Tearing::Prefix, Tearing::Sectors][usize::from(seed % 4 < 2)],
-            chance: SeededRng::new(seed),
+            rng: SeededRng::new(seed),
             model: Model::default(),
-            underway: InFlightEffects::default(),
+            in_flight: InFlightEffects::default(),
         }
     }
 
     /// Runs this seed's random workload until it ends or a file system call fails.
-    fn go(&mut self) -> Result<(), StorageError> {
+    fn run_workload(&mut self) -> Result<(), StorageError> {
         let mut storage = self.restart()?;
         for _ in 0..18 {
-            match self.chance.below(12) {
+            match self.rng.below(12) {
                 0..=4 => self.append(&mut storage)?,
                 5 => storage.roll().map(|()| self.flushed())?,
                 6 => self.snapshot(&mut storage)?,
@@ -99,9 +99,9 @@ impl Run {
     }
 
     fn append(&mut self, storage: &mut Storage<MemFs>) -> Result<(), StorageError> {
-        for _ in 0..=self.chance.below(3) {
+        for _ in 0..=self.rng.below(3) {
             let last = self.last();
-            let epochs = if self.chance.below(8) == 0 { 1 } else { 0 };
+            let epochs = if self.rng.below(8) == 0 { 1 } else { 0 };
             let next = match (last, epochs) {
                 (Zxid::ZERO, _) => z(1, 1),
                 (_, 0) => last.next().unwrap(),
@@ -114,7 +114,7 @@ impl Run {
             {
                 self.accept(storage, next.epoch())?;
             }
-            let size = [10, 600, 3000][self.chance.below(3)];
+            let size = [10, 600, 3000][self.rng.below(3)];
             self.model.tail.push(next);
             storage.append(next, &txn(next, size))?;
         }
@@ -128,11 +128,7 @@ impl Run {
         self.flushed();
         // As in a real server, the snapshotted state may lag the log by a few transactions.
         let history = &self.model.history;
-        let len = history.len()
-            - self
-                .chance
-                .below(history.len().min(3) + 1)
-                .min(history.len());
+        let len = history.len() - self.rng.below(history.len().min(3) + 1).min(history.len());
         let applied = &history[..len];
         let zxid = applied.last().copied().unwrap_or_default();
         let job = storage.snapshot_job(zxid, [body(applied)], (zxid, 1))?;
@@ -143,27 +139,27 @@ impl Run {
     /// Installs the snapshot of a diverged history, which shares only a prefix with the current one.
     fn install(&mut self, storage: &mut Storage<MemFs>) -> Result<(), StorageError> {
         let mut history = self.model.history.clone();
-        history.truncate(self.chance.below(history.len() + 1));
+        history.truncate(self.rng.below(history.len() + 1));
         let from = history.last().map_or(z(1, 0), |z| *z);
-        let more = 1 + u32::try_from(self.chance.below(9)).unwrap();
+        let more = 1 + u32::try_from(self.rng.below(9)).unwrap();
         history.extend((1..=more).map(|n| z(from.epoch().0, from.counter() + n)));
         let zxid = *history.last().unwrap();
-        self.underway.history = Some(history.clone());
+        self.in_flight.history = Some(history.clone());
         storage.replace_history(zxid, [body(&history)], (zxid, 1))?;
         self.model.history = history;
         self.model.tail.clear();
-        self.underway = InFlightEffects::default();
+        self.in_flight = InFlightEffects::default();
         Ok(())
     }
 
     fn truncate(&mut self, storage: &mut Storage<MemFs>) -> Result<(), StorageError> {
         storage.flush()?;
         self.flushed();
-        let len = self.chance.below(self.model.history.len() + 1);
+        let len = self.rng.below(self.model.history.len() + 1);
         let to = len
             .checked_sub(1)
             .map_or(Zxid::ZERO, |i| self.model.history[i]);
-        self.underway.at_least = Some(len);
+        self.in_flight.at_least = Some(len);
         if let TruncOutcome::Truncated { last_zxid } = storage.truncate_log(to, true)? {
             assert_eq!(last_zxid, to);
             self.model.history.truncate(len);
@@ -171,7 +167,7 @@ impl Run {
             storage.recover(&mut sink)?;
             assert_eq!(sink.0, self.model.history);
         }
-        self.underway = InFlightEffects::default();
+        self.in_flight = InFlightEffects::default();
         Ok(())
     }
 
@@ -182,18 +178,18 @@ impl Run {
             .max(self.model.accepted.unwrap_or_default());
         let next = Epoch(least.0 + 1);
         self.accept(storage, next)?;
-        self.underway.current = Some(next);
+        self.in_flight.current = Some(next);
         storage.begin_epoch(next)?;
         self.model.current = Some(next);
-        self.underway = InFlightEffects::default();
+        self.in_flight = InFlightEffects::default();
         Ok(())
     }
 
     fn accept(&mut self, storage: &mut Storage<MemFs>, epoch: Epoch) -> Result<(), StorageError> {
-        self.underway.accepted = Some(epoch);
+        self.in_flight.accepted = Some(epoch);
         storage.write_accepted_epoch(epoch)?;
         self.model.accepted = Some(epoch);
-        self.underway = InFlightEffects::default();
+        self.in_flight = InFlightEffects::default();
         Ok(())
     }
 
@@ -202,19 +198,19 @@ impl Run {
         let (storage, recovered, found) = start(&self.fs, self.config.clone()).unwrap();
         assert!(found.is_empty() || recovered.snapshot_zxid.is_some());
         let Self {
-            model, underway, ..
+            model, in_flight, ..
         } = self;
         let all: Vec<_> = model.history.iter().chain(&model.tail).copied().collect();
-        let least = underway
+        let least = in_flight
             .at_least
             .unwrap_or(usize::MAX)
             .min(model.history.len());
         let kept = all.starts_with(&found) && found.len() >= least;
-        let replaced = underway.history.as_ref() == Some(&found);
-        assert!(kept || replaced, "{found:?}\n{model:?}\n{underway:?}");
+        let replaced = in_flight.history.as_ref() == Some(&found);
+        assert!(kept || replaced, "{found:?}\n{model:?}\n{in_flight:?}");
         for (found, before, after) in [
-            (recovered.accepted_epoch, model.accepted, underway.accepted),
-            (recovered.current_epoch, model.current, underway.current),
+            (recovered.accepted_epoch, model.accepted, in_flight.accepted),
+            (recovered.current_epoch, model.current, in_flight.current),
         ] {
             let from_data = (!recovered.empty).then(|| recovered.last_zxid.epoch());
             let allowed = [before, after, from_data];
@@ -234,7 +230,7 @@ impl Run {
 
     fn crash(&mut self, power_loss: bool) {
         if power_loss {
-            self.chance.cut_power(&self.fs, self.tearing);
+            self.rng.cut_power(&self.fs, self.tearing);
         } else {
             self.fs.clear_crash_point();
         }
@@ -246,29 +242,29 @@ fn crash_at_any_io_call_recovers_all_durable_txns_and_no_unwritten_ones() {
     let seeds = std::env::var_os("QUORATE_EXHAUSTIVE").map_or(2, |_| 10);
     for seed in 0..seeds {
         let mut whole = Run::new(seed);
-        whole.go().unwrap();
+        whole.run_workload().unwrap();
         let calls = whole.fs.mutations();
         for at in 0..calls {
             for power_loss in [true, false] {
                 let mut run = Run::new(seed);
                 run.fs.set_crash_point(at);
-                let error = run.go().unwrap_err();
+                let error = run.run_workload().unwrap_err();
                 assert!(
                     matches!(error, StorageError::Io { .. }),
                     "seed {seed} at {at}: {error}"
                 );
-                run.chance = SeededRng::new(seed << 32 | at as u64);
+                run.rng = SeededRng::new(seed << 32 | at as u64);
                 run.crash(power_loss);
                 // Crash during the recovery as well.
-                let again = run.chance.below(8);
+                let again = run.rng.below(8);
                 run.fs.set_crash_point(again);
                 let recovered = start(&run.fs, run.config.clone()).is_ok();
                 run.crash(power_loss && !recovered);
                 let mut storage = run.check();
                 run.append(&mut storage).unwrap();
                 drop(storage);
-                run.underway = InFlightEffects::default();
-                run.chance.cut_power(&run.fs, run.tearing);
+                run.in_flight = InFlightEffects::default();
+                run.rng.cut_power(&run.fs, run.tearing);
                 run.check();
             }
         }
@@ -280,11 +276,11 @@ fn crash_at_any_io_call_recovers_all_durable_txns_and_no_unwritten_ones() {
 fn failed_fsync_then_restart_and_power_loss_lose_no_acknowledged_txn() {
     for seed in 0..10 {
         let mut whole = Run::new(seed);
-        whole.go().unwrap();
+        whole.run_workload().unwrap();
         for at in 0..whole.fs.file_syncs() {
             let mut run = Run::new(seed);
             run.fs.fail_sync_after(at);
-            let error = run.go().unwrap_err();
+            let error = run.run_workload().unwrap_err();
             assert!(
                 matches!(error, StorageError::Io { op: "sync", .. }),
                 "seed {seed} at {at}: {error}"
@@ -292,8 +288,8 @@ fn failed_fsync_then_restart_and_power_loss_lose_no_acknowledged_txn() {
             let mut storage = run.check();
             run.append(&mut storage).unwrap();
             drop(storage);
-            run.underway = InFlightEffects::default();
-            run.chance.cut_power(&run.fs, run.tearing);
+            run.in_flight = InFlightEffects::default();
+            run.rng.cut_power(&run.fs, run.tearing);
             run.check();
         }
     }
@@ -304,12 +300,12 @@ fn recovery_succeeds_after_a_power_loss_drops_random_sectors_of_an_unsynced_log_
     let batch: Vec<_> = (2..=9).map(|n| z(1, n)).collect();
     let mut lengths = [0; 10];
     for seed in 0..600 {
-        let mut chance = SeededRng::new(seed);
+        let mut rng = SeededRng::new(seed);
         let fs = MemFs::default();
         let (mut storage, ..) = start(&fs, config(false)).unwrap();
         super::log(&mut storage, &[z(1, 1)]);
         for zxid in &batch {
-            let size = [10, 100, 500, 2500][chance.below(4)];
+            let size = [10, 100, 500, 2500][rng.below(4)];
             storage.append(*zxid, &txn(*zxid, size)).unwrap();
         }
         fs.set_crash_point(2);
@@ -320,7 +316,7 @@ fn recovery_succeeds_after_a_power_loss_drops_random_sectors_of_an_unsynced_log_
         }
         assert!(matches!(storage.flush(), Err(StorageError::Poisoned)));
         drop(storage);
-        chance.cut_power(&fs, Tearing::Sectors);
+        rng.cut_power(&fs, Tearing::Sectors);
         let (.., history) = start(&fs, config(false)).unwrap();
         assert!(!history.is_empty(), "seed {seed}");
         lengths[history.len().min(9)] += 1;

@@ -367,7 +367,12 @@ fn damaged_snapshot_fails_recovery_unless_an_older_one_and_the_log_cover_it() {
 /// Runs recovery after `change` has edited one file. Recovery must either return a prefix of the true history with at
 /// least `least` records, or fail with an error that names the file.
 #[track_caller]
-fn harmless(name: &str, path: &'static str, change: impl FnOnce(&mut Vec<u8>), least: usize) {
+fn check_detected_or_harmless(
+    name: &str,
+    path: &'static str,
+    change: impl FnOnce(&mut Vec<u8>),
+    least: usize,
+) {
     let fs = disk();
     edit(path, change)(&fs);
     let before = fs.all();
@@ -396,7 +401,7 @@ fn any_bit_flip_or_truncation_of_a_log_or_snapshot_is_detected_or_harmless() {
     for path in [LOG1, LOG4, SNAP2, SNAP0] {
         let len = disk().get(path).len();
         for at in 0..len {
-            harmless(
+            check_detected_or_harmless(
                 &format!("bit of byte {at}"),
                 path,
                 |d| d[at] ^= 1 << (at % 8),
@@ -404,7 +409,7 @@ fn any_bit_flip_or_truncation_of_a_log_or_snapshot_is_detected_or_harmless() {
             );
             // Records that are cut off the last log look as if they had never been written.
             let least = if path == LOG4 { 3 } else { 6 };
-            harmless(&format!("cut to {at}"), path, |d| d.truncate(at), least);
+            check_detected_or_harmless(&format!("cut to {at}"), path, |d| d.truncate(at), least);
         }
     }
 }
@@ -461,15 +466,15 @@ fn any_bit_flip_or_truncation_of_identity_or_epoch_files_is_detected_or_harmless
 #[test]
 fn random_damage_never_panics_and_never_gives_another_history() {
     for seed in 0..4000 {
-        let mut chance = SeededRng::new(seed);
+        let mut rng = SeededRng::new(seed);
         let fs = disk();
-        let path = [LOG1, LOG4, SNAP2, SNAP0][chance.below(4)];
+        let path = [LOG1, LOG4, SNAP2, SNAP0][rng.below(4)];
         let mut data = fs.get(path);
-        for _ in 0..=chance.below(4) {
-            let at = chance.below(data.len());
-            match chance.below(4) {
-                0 => data[at] = u8::try_from(chance.below(256)).unwrap(),
-                1 => data[at] ^= 1 << chance.below(8),
+        for _ in 0..=rng.below(4) {
+            let at = rng.below(data.len());
+            match rng.below(4) {
+                0 => data[at] = u8::try_from(rng.below(256)).unwrap(),
+                1 => data[at] ^= 1 << rng.below(8),
                 2 => data[at..].iter_mut().take(12).for_each(|b| *b = 0),
                 _ => data.truncate(at + 1),
             }

@@ -104,13 +104,13 @@ fn data_flagged_as_diverged_fails_recovery_after_a_kill_until_a_snapshot_replace
 }
 
 /// Returns the zxids that follow `zxid` in the log, or `None` if no DIFF is possible. The log must contain `zxid`.
-fn asked(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<Vec<Zxid>> {
-    let (common, all) = behind(storage, zxid)?;
+fn diff_after(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<Vec<Zxid>> {
+    let (common, all) = common_and_diff(storage, zxid)?;
     assert_eq!(common, zxid);
     Some(all)
 }
 
-fn behind(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<(Zxid, Vec<Zxid>)> {
+fn common_and_diff(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<(Zxid, Vec<Zxid>)> {
     let (common, all) = storage.log_after(zxid, u64::MAX).unwrap()?;
     let zxids = all.iter().map(|(txn, _)| txn.header.zxid);
     Some((common, zxids.collect()))
@@ -126,20 +126,23 @@ fn log_diff_returns_the_txns_after_the_learners_last_zxid() {
     let (mut storage, ..) = start(&fs, config(Some(1.0))).unwrap();
     log(&mut storage, &three());
     log(&mut storage, &[z(2, 1)]);
-    assert_eq!(asked(&mut storage, z(1, 2)), Some(vec![z(1, 3), z(2, 1)]));
-    assert_eq!(asked(&mut storage, z(2, 0)), Some(vec![z(2, 1)]));
+    assert_eq!(
+        diff_after(&mut storage, z(1, 2)),
+        Some(vec![z(1, 3), z(2, 1)])
+    );
+    assert_eq!(diff_after(&mut storage, z(2, 0)), Some(vec![z(2, 1)]));
     let last_common = Some((z(1, 3), vec![z(2, 1)]));
     assert_eq!(
-        behind(&mut storage, z(1, 9)),
+        common_and_diff(&mut storage, z(1, 9)),
         last_common,
         "nobody knows it"
     );
     drop(storage);
     let (mut off, ..) = start(&fs, config(None)).unwrap();
-    assert_eq!(asked(&mut off, z(1, 2)), None);
+    assert_eq!(diff_after(&mut off, z(1, 2)), None);
     drop(off);
     let (mut little, ..) = start(&fs, config(Some(0.0))).unwrap();
-    assert_eq!(asked(&mut little, z(1, 2)), None, "a snapshot is less");
+    assert_eq!(diff_after(&mut little, z(1, 2)), None, "a snapshot is less");
 }
 
 #[test]
@@ -156,17 +159,17 @@ fn no_log_diff_from_an_epoch_start_once_its_first_txns_are_purged() {
     storage.roll().unwrap();
     log(&mut storage, &[z(3, 3)]);
     let all = [z(3, 1), z(3, 2), z(3, 3)];
-    assert_eq!(asked(&mut storage, z(2, 0)), Some(all.to_vec()));
+    assert_eq!(diff_after(&mut storage, z(2, 0)), Some(all.to_vec()));
     for old in [LOG, "/data/version-2/log.300000001"] {
         fs.delete(old);
     }
     assert_eq!(
-        asked(&mut storage, z(2, 0)),
+        diff_after(&mut storage, z(2, 0)),
         None,
         "3:1 and 3:2 are missing"
     );
-    assert_eq!(asked(&mut storage, z(3, 0)), None);
-    assert_eq!(asked(&mut storage, z(3, 3)), Some(vec![]));
+    assert_eq!(diff_after(&mut storage, z(3, 0)), None);
+    assert_eq!(diff_after(&mut storage, z(3, 3)), Some(vec![]));
 }
 
 #[test]
@@ -179,7 +182,7 @@ fn no_log_diff_from_before_an_installed_snapshot() {
         .replace_history(z(2, 5), [body(&history)], (z(2, 5), 7))
         .unwrap();
     log(&mut storage, &[z(2, 6)]);
-    assert_eq!(asked(&mut storage, z(1, 3)), None);
+    assert_eq!(diff_after(&mut storage, z(1, 3)), None);
 }
 
 #[test]
@@ -194,8 +197,15 @@ fn log_diff_is_served_only_up_to_the_configured_fraction_of_the_snapshot_size() 
     };
     let (mut storage, ..) = start(&fs, config).unwrap();
     log(&mut storage, &[three(), vec![z(1, 4)]].concat());
-    assert_eq!(asked(&mut storage, z(1, 2)), Some(vec![z(1, 3), z(1, 4)]));
-    assert_eq!(asked(&mut storage, z(1, 1)), None, "three are too much");
+    assert_eq!(
+        diff_after(&mut storage, z(1, 2)),
+        Some(vec![z(1, 3), z(1, 4)])
+    );
+    assert_eq!(
+        diff_after(&mut storage, z(1, 1)),
+        None,
+        "three are too much"
+    );
 }
 
 /// Apache keeps its old log when it receives a snapshot from its leader, which leaves a gap (ZOOKEEPER-2846).
@@ -219,12 +229,12 @@ fn no_log_diff_across_a_gap_in_the_log() {
         fs.put(&path, &other.get(&path));
     }
     let (mut storage, ..) = start(&fs, config.clone()).unwrap();
-    assert_eq!(asked(&mut storage, z(1, 3)), None);
+    assert_eq!(diff_after(&mut storage, z(1, 3)), None);
     // A snapshot that the server took itself leaves no gap in the log.
     let fs = super::damage::disk();
     let (mut storage, ..) = start(&fs, config).unwrap();
     let behind: Vec<_> = (3..=6).map(|n| z(1, n)).collect();
-    assert_eq!(asked(&mut storage, z(1, 2)), Some(behind));
+    assert_eq!(diff_after(&mut storage, z(1, 2)), Some(behind));
 }
 
 #[test]
@@ -243,8 +253,8 @@ fn no_log_diff_from_the_zxid_of_an_epoch_start_snapshot() {
         ..config()
     };
     let (mut storage, ..) = start(&fs, config).unwrap();
-    assert_eq!(asked(&mut storage, z(2, 1)), Some(vec![z(2, 2)]));
-    assert_eq!(asked(&mut storage, z(2, 0)), None);
+    assert_eq!(diff_after(&mut storage, z(2, 1)), Some(vec![z(2, 2)]));
+    assert_eq!(diff_after(&mut storage, z(2, 0)), None);
 }
 
 #[test]

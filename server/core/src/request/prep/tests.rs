@@ -160,8 +160,8 @@ fn set(path: &str, version: i32) -> Write {
 }
 
 #[track_caller]
-fn check(bench: &mut Fixture, write: Write, code: i32) {
-    let body = bench.prep(1, write.clone());
+fn check(fixture: &mut Fixture, write: Write, code: i32) {
+    let body = fixture.prep(1, write.clone());
     let found = if let TxnBody::Error { code } = &body {
         *code
     } else {

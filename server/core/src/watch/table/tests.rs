@@ -11,7 +11,7 @@ fn is_clean(table: &WatchTable) -> bool {
 }
 
 /// Recomputes the table's memory usage from its entries.
-fn added_up(table: &WatchTable) -> u64 {
+fn recomputed_bytes(table: &WatchTable) -> u64 {
     let paths: u64 = table.by_path.keys().map(|path| path_bytes(path)).sum();
     let watchers: usize = table.derived.by_conn.values().map(BTreeSet::len).sum();
     paths + watchers as u64 * WATCHER_BYTES
@@ -46,7 +46,7 @@ fn watch_memory_total_matches_a_recount_and_the_limit_check_predicts_whether_a_w
             }
             _ => table.remove_conn(conn),
         }
-        assert_eq!(table.bytes(), added_up(&table));
+        assert_eq!(table.bytes(), recomputed_bytes(&table));
         if !table.get(conn, path).is_empty() {
             assert_eq!(has_room, table.bytes() <= bytes_max, "{conn:?} {path}");
         }

@@ -18,7 +18,7 @@ impl Cluster {
         self.settle();
         let got = self.take(conn);
         let Some(ClientEvent::Frame(frame)) = got.first().cloned() else {
-            self.turned_away = got;
+            self.refused_connect = got;
             return (conn, ConnectResponse::refusal(None));
         };
         (conn, ConnectResponse::decode(frame).unwrap())

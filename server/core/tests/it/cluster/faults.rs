@@ -29,7 +29,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// Partitions server `sid` from the others, and freezes its timers until [`Self::back`].
+    /// Partitions server `sid` from the others, and freezes its timers until [`Self::end_cut_off`].
     pub(crate) fn cut_off(&mut self, sid: i64) {
         let member = self.members.get_mut(&Sid(sid)).unwrap();
         let peer = member.peer.take();
@@ -38,7 +38,7 @@ impl Cluster {
     }
 
     /// Ends [`Self::cut_off`]: the server resumes with its old state and its clients, but without connections to other servers.
-    pub(crate) fn back(&mut self, sid: i64) {
+    pub(crate) fn end_cut_off(&mut self, sid: i64) {
         let member = self.members.get_mut(&Sid(sid)).unwrap();
         member.peer = member.cut_off.take();
         self.settle();

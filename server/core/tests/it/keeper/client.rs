@@ -20,7 +20,7 @@ use crate::cluster::{ClientEvent, Cluster};
 const REQUEST_BYTES: usize = 4 << 20;
 
 /// The virtual time for which a client waits if nothing has arrived, in ms.
-const PATIENCE_MS: u64 = 100;
+const REPLY_WAIT_MS: u64 = 100;
 
 pub(super) struct Client {
     pub(super) sid: i64,
@@ -48,7 +48,7 @@ impl Client {
     /// Opens a connection that resumes the `old` session, if there is one.
     pub(super) fn open(c: &mut Cluster, sid: i64, old: Option<&ConnectResponse>) -> Self {
         let (conn, session) = c.connect(sid, old);
-        assert_ne!(session.timeout_ms, 0, "{:?}", c.turned_away);
+        assert_ne!(session.timeout_ms, 0, "{:?}", c.refused_connect);
         let request = ConnectRequest {
             last_zxid_seen: Zxid::ZERO,
             timeout_ms: session.timeout_ms,
@@ -91,7 +91,7 @@ impl Client {
     pub(super) fn receive_frames(&self, c: &mut Cluster) -> Vec<ClientEvent> {
         c.run(0);
         if !c.inbox.contains_key(&self.conn) {
-            c.run(PATIENCE_MS);
+            c.run(REPLY_WAIT_MS);
         }
         c.take(self.conn)
     }

@@ -150,7 +150,7 @@ impl Player {
             "pause" => c.pause(sid),
             "resume" => c.resume(sid, |_| {}),
             "isolate" => c.cut_off(sid),
-            "rejoin" => c.back(sid),
+            "rejoin" => c.end_cut_off(sid),
             "block-port" => c.unreachable_port = Some(sid),
             "hang-disk" => c.hang_disk(sid),
             "heal-disk" => c.heal_disk(sid),
