@@ -53,16 +53,15 @@ pub struct Acknowledged {
 }
 
 impl Load {
-    /// Lets `writers` threads write to servers at `addresses`, until stopped.
+    /// Starts `writers` threads that write to the servers at `addresses` until they are stopped.
     ///
     /// # Errors
-    /// When the nodes that they need cannot be made.
+    /// If the first server is unreachable, or the load's parent znodes cannot be created.
     pub fn start(addresses: &[SocketAddr], writers: usize) -> Result<Self> {
         Self::start_with_pause(addresses, writers, Duration::ZERO)
     }
 
-    /// The same with a pause of each writer after each write, for tests in which the servers need the
-    /// processors for something else.
+    /// Like [`Load::start`], but each writer sleeps for `pause` between writes, to leave CPU time to the servers.
     ///
     /// # Errors
     /// As [`Load::start`].
@@ -106,7 +105,7 @@ impl Load {
         })
     }
 
-    /// How many writes were acknowledged so far.
+    /// Returns the number of writes acknowledged so far.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed)
@@ -115,15 +114,15 @@ impl Load {
     /// Waits until `more` further writes are acknowledged.
     ///
     /// # Errors
-    /// When that takes longer than `limit`, or a writer gave up.
+    /// If `limit` passes first, or a writer has exited with an error.
     pub fn wait_progress(&self, more: u64, limit: Duration) -> Result<()> {
         self.wait_progress_with(more, limit, || Ok(()))
     }
 
-    /// The same, and does `meanwhile` as long as it waits.
+    /// Like [`Load::wait_progress`], but calls `meanwhile` on every poll.
     ///
     /// # Errors
-    /// As [`Load::wait_progress`], and those of `meanwhile`.
+    /// As [`Load::wait_progress`], or if `meanwhile` fails.
     pub fn wait_progress_with(
         &self,
         more: u64,
@@ -145,10 +144,10 @@ impl Load {
         })?
     }
 
-    /// Stops the writers and returns what they know.
+    /// Stops the writers, and returns their records of acknowledged writes.
     ///
     /// # Errors
-    /// When a writer got an answer that it must not get.
+    /// If a writer panicked, or a server returned a non-transient error.
     pub fn stop(mut self) -> Result<Acknowledged> {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
@@ -162,32 +161,32 @@ impl Load {
 }
 
 impl Drop for Load {
-    /// The writers of a test that has failed must not disturb the next one.
+    /// Stops the writers, so that a failed test does not disturb the next test.
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
     }
 }
 
 impl Acknowledged {
-    /// How many nodes were created for certain.
+    /// Returns the number of znodes whose creation was acknowledged.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.ledgers.iter().map(|ledger| ledger.created.len()).sum()
     }
 
-    /// Checks that a server has every acknowledged write, and nothing that nobody wrote.
+    /// Checks that the server at `address` has every acknowledged write, and no write that was never attempted.
     ///
     /// # Errors
-    /// When a write is missing or wrong; the text names it.
+    /// If the tree cannot be read, or a write is missing or wrong. The error names the write.
     pub fn check(&self, address: SocketAddr) -> Result<()> {
         self.check_tree(&tree::read(address)?)
             .with_context(|| format!("on {address}"))
     }
 
-    /// Checks that a server's tree has every acknowledged write, and nothing that nobody wrote.
+    /// Checks that `tree` has every acknowledged write, and no write that was never attempted.
     ///
     /// # Errors
-    /// When a write is missing or wrong; the text names it.
+    /// If a write is missing or wrong. The error names the write.
     pub fn check_tree(&self, tree: &Tree) -> Result<()> {
         for (n, ledger) in self.ledgers.iter().enumerate() {
             let below = format!("{}/", directory(n));
@@ -245,15 +244,14 @@ impl Writer {
                 continue;
             };
             if self.write_until_lost(&mut client)? {
-                // Sessions of writers that stop in order need not linger; whether the close
-                // succeeds makes no difference to what is checked.
+                // Close the session instead of letting it expire. A failed close does not affect the verification.
                 drop(client.close());
             }
         }
         Ok(())
     }
 
-    /// Returns whether it stopped because it was asked to.
+    /// Writes until the load is stopped (returns true), or the connection or session is lost (returns false).
     fn write_until_lost(&self, client: &mut Client) -> Result<bool> {
         while !self.stop.load(Ordering::Relaxed) {
             if !self.pause.is_zero() {

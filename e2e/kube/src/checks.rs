@@ -101,10 +101,10 @@ struct CheckContext<'a> {
     is_soak: bool,
 }
 
-/// Prepares a cluster and runs the chosen checks on it; a cluster that was not there before is taken down.
+/// Prepares a cluster and runs the selected checks. If this call created the cluster, it also deletes the cluster afterwards.
 ///
 /// # Errors
-/// When the cluster or the ensemble does not come up. A failing check is an exit code.
+/// If the cluster or the ensemble does not start. A failed check is reported in the exit code instead.
 pub fn run(progress: &Progress, layout: Layout, choice: &CheckSelection) -> Result<ExitCode> {
     let ours = cluster::foreign_kubeconfig(&layout).is_none() && !layout.kubeconfig().exists();
     let outcome = prepare_and_run(progress, layout.clone(), choice);
@@ -131,7 +131,7 @@ fn prepare_and_run(
     }
 }
 
-/// Fetches what the checks need: nothing can be downloaded where they run.
+/// Downloads the programs that the selected checks need. The checks run in a network namespace without Internet access.
 fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     let long = choice.among(LONG_CHECKS);
     if long.iter().any(|check| check.name.starts_with("tenants::")) {
@@ -166,12 +166,12 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     Ok(())
 }
 
-/// Restores the ensemble that checks expect.
+/// Resets the shared ensemble to the default manifest, and waits until it is ready.
 fn as_before(context: &CheckContext<'_>) -> Result<()> {
     context.apply_ready(&manifest())
 }
 
-/// The ensemble that is tested.
+/// Returns the default manifest of the ensemble under test: three voters and no observers.
 fn manifest() -> Value {
     json!({
         "apiVersion": "quorate.dev/v1alpha1",

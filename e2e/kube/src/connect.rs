@@ -21,14 +21,14 @@ const SERVICE_LIMIT: Duration = Duration::from_secs(30);
 /// Session timeout, also used as the reply timeout.
 const SESSION: Duration = Duration::from_secs(10);
 
-/// Whether Service and pod addresses can be dialed from here.
+/// Returns true if this process can reach Service and pod addresses.
 fn is_inside(layout: &Layout) -> bool {
-    // A foreign cluster has to be reachable as it is; from kind on Linux, for one, pods are.
+    // The pods of a cluster from `KUBECONFIG` are assumed to be routable, as they are with kind on Linux.
     env::var_os(INSIDE).is_some() || cluster::foreign_kubeconfig(layout).is_some()
 }
 
-/// Starts this program again, with these arguments, where the cluster's addresses are reachable;
-/// `None` when that is here.
+/// Re-executes this program with `arguments` in a node's network namespace, and returns its exit code. Returns `None` if the
+/// cluster's addresses are already reachable.
 pub(super) fn enter(layout: &Layout, arguments: &[&str]) -> Result<Option<ExitCode>> {
     if is_inside(layout) {
         return Ok(None);
@@ -61,8 +61,7 @@ pub(super) fn pod(pod: &Value, port: u16) -> Result<SocketAddr> {
     address(pod.pointer("/status/podIP"), port)
 }
 
-/// A session through a Service: the nodes hear of ready pods a moment after the API server does, and refuse
-/// connections until then.
+/// Opens a session through a Service, with retries. Connections are refused until kube-proxy has learned of the ready pods.
 pub(super) fn client(service: SocketAddr) -> Result<Client> {
     wait_for("the Service", SERVICE_LIMIT, || {
         Client::connect(service, SESSION).map_err(|error| error.to_string())

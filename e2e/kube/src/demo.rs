@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// Starts the demo on the cluster of `KUBECONFIG`, or with kind where Docker runs, or else on a cluster of the harness.
 ///
 /// # Errors
-/// When a step fails; the text says which.
+/// If a step fails. The error names the step.
 pub fn up(progress: &Progress, layout: Layout) -> Result<()> {
     let (chosen, own_kind) = (kubeconfig(&layout), kind::kubeconfig(&layout));
     let has_no_cluster = chosen == layout.kubeconfig() && !chosen.exists();
@@ -75,7 +75,7 @@ fn show(kubectl: &Kubectl, words: &str) -> Result<String> {
 /// cluster instead.
 ///
 /// # Errors
-/// When something stays; the text says what.
+/// If a part of the demo cannot be removed. The error names that part.
 pub fn down(progress: &Progress, layout: &Layout) -> Result<()> {
     if let Some(kubectl) = ownership::users_cluster(layout)? {
         let inventory = Inventory::read(&kubectl).context(
@@ -106,7 +106,7 @@ fn uninstall(progress: &Progress, kubectl: &Kubectl, inventory: &Inventory) -> R
     if !inventory.owns_namespace(OPERATOR_NAMESPACE) {
         return Ok(());
     }
-    // Kubernetes deletes all ensembles with their CRD.
+    // Deleting the CRD would delete all ensembles, including the user's.
     let ensembles = inventory.foreign_ensembles(kubectl)?;
     ensure!(
         ensembles.is_empty(),
@@ -122,12 +122,12 @@ fn uninstall(progress: &Progress, kubectl: &Kubectl, inventory: &Inventory) -> R
     if inventory.owns_crd() {
         kubectl.run(&["delete", "crd", CRD])?;
     }
-    // The namespace is the proof of ownership, so an interrupted removal can be repeated until it is deleted.
+    // Delete the namespace last: it proves that the demo owns the operator, so an interrupted removal can be repeated.
     kubectl.run(&["delete", "namespace", OPERATOR_NAMESPACE])?;
     Ok(())
 }
 
-/// The kubeconfig in use.
+/// Returns the path of the kubeconfig in use: that of the user's or kind's cluster, or else that of the harness's cluster.
 pub(super) fn kubeconfig(layout: &Layout) -> std::path::PathBuf {
     cluster::foreign_kubeconfig(layout).unwrap_or_else(|| layout.kubeconfig())
 }

@@ -14,7 +14,7 @@ use super::connect;
 
 const CLIENTS_PER_LIBRARY: u8 = 30;
 
-/// The parent of all locks, as the programs name it.
+/// The parent znode of all locks. It must match the path in the client programs.
 const ROOT: &str = "/holders";
 
 /// The running client programs, one per library.
@@ -63,7 +63,7 @@ impl IdleHolders {
         })
     }
 
-    /// Checks whether the sessions of earlier programs have ended.
+    /// Polls whether all locks are released, which happens when the sessions of stopped clients have ended.
     pub(super) fn poll_released(service: SocketAddr) -> Result<PollResult<()>> {
         Ok(match held_locks(service)?.len() {
             0 => PollResult::Done(()),
@@ -90,7 +90,7 @@ impl IdleHolders {
         }
     }
 
-    /// Stops the programs. Fails if a client has seen its session end, or cannot read its lock. Returns their number.
+    /// Stops the programs, and returns the number of clients. Fails if a client has lost its session or cannot read its lock.
     fn finish(self) -> Result<usize> {
         let finish = |program: Program| {
             program.finish(|report| {

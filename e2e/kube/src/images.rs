@@ -20,7 +20,7 @@ pub(super) struct Images {
     pub(super) operator: String,
 }
 
-/// Writes both images and loads them on the nodes, unless they are there.
+/// Builds the server and operator images, and loads them onto the nodes unless they are already present.
 pub(super) fn load(progress: &Progress, layout: &Layout) -> Result<Images> {
     // The ensemble chart's test runs the server under its default name.
     let default = concat!("quorate.dev/quorate:", env!("CARGO_PKG_VERSION"));
@@ -53,7 +53,7 @@ fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> 
 }
 
 fn load_as(progress: &Progress, layout: &Layout, binary: &Path, reference: &str) -> Result<()> {
-    // Several clusters may load the same image at once.
+    // Use a private directory, because several clusters may load the same image at once.
     let directory = tempfile::tempdir()?;
     let file = reference.rsplit('/').next().unwrap_or(reference);
     let archive = directory.path().join(file.replace(':', "-") + ".tar");

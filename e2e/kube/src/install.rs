@@ -26,7 +26,7 @@ const WAIT: [&str; 3] = ["--wait", "--timeout", "3m"];
 /// saturate it. With the chart's request, a busy operator would get ten times the CPU time of all servers on its node.
 const MINIMUM_CPU_REQUEST: &str = "resources.requests.cpu=1m";
 
-/// Installs or upgrades the operator, waits until it is available, and lets the chart test itself.
+/// Installs or upgrades the operator, waits until it is available, and runs `helm test`.
 pub(super) fn operator(progress: &Progress, kubectl: &Kubectl, images: &Images) -> Result<()> {
     progress.say("installing the operator with Helm");
     kubectl.ensure_namespace(OPERATOR_NAMESPACE)?;
@@ -65,7 +65,7 @@ pub(super) fn operator(progress: &Progress, kubectl: &Kubectl, images: &Images) 
     test(kubectl)
 }
 
-/// The chart's two values of an image reference.
+/// Formats an image reference as the Helm assignments `VALUE.repository=..,VALUE.tag=..`.
 fn set(value: &str, reference: &str) -> String {
     let (repository, tag) = reference.rsplit_once(':').unwrap_or((reference, ""));
     format!("{value}.repository={repository},{value}.tag={tag}")
@@ -86,8 +86,8 @@ pub(super) fn values(kubectl: &Kubectl) -> Result<Value> {
     serde_json::from_str(&text).context("helm printed no JSON")
 }
 
-/// Installs this chart of the operator with the values of a file and others, by name, whether it is there or not,
-/// and waits until it works.
+/// Installs or upgrades the operator from `chart` with the values in `file` plus the overrides in `others`, and waits until it is
+/// ready. The previous release's values are discarded.
 pub(super) fn again(kubectl: &Kubectl, chart: &Path, file: &Path, others: &Value) -> Result<()> {
     helm(kubectl, |command| {
         command.args(["upgrade", "--install", "quorate"]).arg(chart);
@@ -131,7 +131,7 @@ pub(super) fn remove_scoped(kubectl: &Kubectl, namespace: &str) -> Result<()> {
     Ok(())
 }
 
-/// Upgrades the operator to this chart with the values that it has, and waits until it works.
+/// Upgrades the operator to `chart` with `--reuse-values`, and waits until it is ready.
 pub(super) fn upgrade(kubectl: &Kubectl, chart: &Path) -> Result<()> {
     helm(kubectl, |command| {
         command.args(["upgrade", "quorate"]).arg(chart);
@@ -198,7 +198,7 @@ pub(super) fn wait_for_old_operators(progress: &Progress, kubectl: &Kubectl) -> 
     })
 }
 
-/// Lets the chart test itself.
+/// Runs `helm test` on the operator's release.
 pub(super) fn test(kubectl: &Kubectl) -> Result<()> {
     helm(kubectl, |command| {
         command.args(["test", "quorate", "--namespace", OPERATOR_NAMESPACE]);
@@ -206,7 +206,7 @@ pub(super) fn test(kubectl: &Kubectl) -> Result<()> {
     Ok(())
 }
 
-/// Removes the operator; what it made stays, for it belongs to the ensembles.
+/// Uninstalls the operator. The objects that it created remain, because the ensembles own them.
 pub(super) fn remove(kubectl: &Kubectl) -> Result<()> {
     helm(kubectl, |command| {
         command.args(["uninstall", "quorate", "--ignore-not-found", "--wait"]);

@@ -24,10 +24,10 @@ pub struct Kubectl {
 }
 
 impl Kubectl {
-    /// Finds kubectl.
+    /// Locates the kubectl binary, and configures it to use `kubeconfig`.
     ///
     /// # Errors
-    /// When there is none.
+    /// If kubectl cannot be found.
     pub fn new(kubeconfig: PathBuf) -> Result<Self> {
         Ok(Self {
             program: tools::kubectl()?,
@@ -35,7 +35,7 @@ impl Kubectl {
         })
     }
 
-    /// The kubeconfig.
+    /// Returns the path of the kubeconfig.
     pub fn kubeconfig(&self) -> &PathBuf {
         &self.kubeconfig
     }
@@ -52,7 +52,7 @@ impl Kubectl {
     /// Runs kubectl and returns what it printed.
     ///
     /// # Errors
-    /// When it fails, with what it printed as error.
+    /// If kubectl fails. The error includes its output.
     pub fn run(&self, words: &[&str]) -> Result<String> {
         shell::run(&mut self.command(words))
     }
@@ -60,7 +60,7 @@ impl Kubectl {
     /// Gets an object, or a list, as JSON.
     ///
     /// # Errors
-    /// When it is not there.
+    /// If kubectl fails, for example because the object does not exist.
     pub fn get(&self, namespace: &str, what: &[&str]) -> Result<Value> {
         let mut words = vec!["get", "--namespace", namespace, "--output", "json"];
         words.extend(what);
@@ -68,11 +68,11 @@ impl Kubectl {
         serde_json::from_str(&text).context("kubectl printed no JSON")
     }
 
-    /// Deletes the pods that these words select, and waits until they are gone. kubectl's own wait can miss that a
-    /// StatefulSet has made another pod of the same name, and then never ends.
+    /// Deletes the pods that the kubectl arguments in `selection` match, and waits until they are gone. kubectl's own wait can
+    /// hang if a StatefulSet recreates a pod under the same name.
     ///
     /// # Errors
-    /// When kubectl fails, or a pod stays.
+    /// If kubectl fails, or a pod still exists after the timeout.
     pub fn delete_pods(&self, namespace: &str, selection: &[&str]) -> Result<()> {
         let uids = |selection: &[&str], path: &str| {
             let words = ["get", "pods", "--namespace", namespace, "--output", path];
@@ -94,23 +94,23 @@ impl Kubectl {
         })
     }
 
-    /// Applies a manifest, as a person would with `kubectl apply -f`.
+    /// Applies `manifest` with `kubectl apply`.
     ///
     /// # Errors
-    /// When it is refused, with the reason.
+    /// If the API server rejects the manifest.
     pub fn apply(&self, namespace: &str, manifest: &Value) -> Result<String> {
         self.with_file(&["apply", "--namespace", namespace], manifest)
     }
 
-    /// Asks the API server whether it would create an object; nothing is stored.
+    /// Creates `manifest` as a server-side dry run, which validates the object without storing it.
     ///
     /// # Errors
-    /// When it would refuse it, with the reason.
+    /// If the API server would reject the object.
     pub fn would_create(&self, manifest: &Value) -> Result<String> {
         self.with_file(&["create", "--dry-run=server"], manifest)
     }
 
-    /// Runs kubectl with a file that has this manifest.
+    /// Writes `manifest` to a temporary file, and runs kubectl with `words` and `--filename`.
     pub(super) fn with_file(&self, words: &[&str], manifest: &Value) -> Result<String> {
         let file = tempfile::Builder::new().suffix(".json").tempfile()?;
         std::fs::write(file.path(), serde_json::to_vec(manifest)?)?;

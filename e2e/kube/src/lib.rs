@@ -46,8 +46,8 @@ struct PreparedCluster {
     layout: Layout,
 }
 
-/// Makes sure that there is a cluster and that this checkout's operator runs on it. `guard` can refuse the cluster
-/// before anything on it is changed.
+/// Starts a cluster if necessary, and installs this checkout's operator. `guard` runs before anything is installed, and can
+/// reject the cluster.
 fn prepare(
     progress: &Progress,
     layout: Layout,
@@ -61,12 +61,12 @@ fn prepare(
     Ok(PreparedCluster { kubectl, layout })
 }
 
-/// A file of this checkout.
+/// Resolves `name` relative to the repository root.
 fn repository_file(name: &str) -> PathBuf {
     root().join(name)
 }
 
-/// A binary that the caller has built, named by an environment variable.
+/// Returns the path of a prebuilt binary from the environment variable `variable`.
 fn binary(variable: &str) -> Result<PathBuf> {
     let path = std::env::var_os(variable).map(PathBuf::from);
     path.filter(|path| path.is_file())

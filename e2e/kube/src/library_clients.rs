@@ -19,7 +19,7 @@ impl LibraryClients {
         Self::start_trusting(progress, address, None)
     }
 
-    /// The same; with the file of a CA, Curator uses TLS.
+    /// Starts the clients. If `ca` names a CA certificate file, Curator connects with TLS.
     pub(super) fn start_trusting(
         progress: &Progress,
         address: SocketAddr,
@@ -40,13 +40,14 @@ impl LibraryClients {
         Program::start(commands, &address.to_string(), CLIENTS).map(Self)
     }
 
-    /// Each client takes a last turn. None has lost its session, a write or an event, or shared its lock.
+    /// Stops the clients after a last lock acquisition each. Fails if a client lost its session, a write or a watch event, or
+    /// shared its lock.
     pub(super) fn finish(self) -> Result<String> {
         let turns = self.turns(|lost| lost == 0)?;
         Ok(format!("turns of locks in sessions that lasted: {turns}"))
     }
 
-    /// The same after a restore, which ends every session.
+    /// Stops the clients after a restore from a backup, and checks that each lost its session and opened a new session.
     pub(super) fn finish_in_new_sessions(self) -> Result<String> {
         let turns = self.turns(|lost| lost >= CLIENTS)?;
         Ok(format!(

@@ -1,4 +1,5 @@
-//! Generates a steady write load through the client Service, and records the acknowledged writes.
+//! Generates a steady write load through one address, and records the acknowledged writes and their times. Unlike
+//! `quorate_testkit::load`, it measures write gaps, and several loads can share an ensemble under different parent znodes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -43,7 +44,7 @@ impl Load {
         Self::start_with(address, base, writers, 0)
     }
 
-    /// As [`Load::start`], with data of so many bytes at least.
+    /// Like [`Load::start`], but each znode has at least `data_len` bytes of data.
     pub(super) fn start_with(
         address: SocketAddr,
         base: &str,
@@ -67,7 +68,7 @@ impl Load {
         })
     }
 
-    /// Waits until so many `more` writes are acknowledged than now.
+    /// Waits until `more` additional writes have been acknowledged.
     pub(super) fn wait_more(&self, more: usize, within: Duration) -> Result<()> {
         let from = self.acknowledged();
         wait_for("acknowledged writes", within, || {
@@ -83,7 +84,7 @@ impl Load {
         self.record.lock().map(|r| r.times.len()).unwrap_or(0)
     }
 
-    /// What has been acknowledged so far.
+    /// Returns a copy of the znodes acknowledged so far, with their data.
     pub(super) fn acknowledged_so_far(&self) -> BTreeMap<String, Vec<u8>> {
         let record = self.record.lock();
         record.map(|r| r.acknowledged.clone()).unwrap_or_default()
@@ -96,7 +97,7 @@ impl Load {
         lengths.max().unwrap_or_default()
     }
 
-    /// The times without an acknowledgement, from `from` until the present.
+    /// Returns the intervals between consecutive acknowledgements, from `from` until now.
     pub(super) fn pauses_since(&self, from: Instant) -> Vec<Range<Instant>> {
         let record = self.record.lock();
         let mut times = record.map(|r| r.times.clone()).unwrap_or_default();
@@ -106,7 +107,7 @@ impl Load {
         starts.zip(ends).map(|(start, end)| start..end).collect()
     }
 
-    /// Stops the writers and gives what was acknowledged.
+    /// Stops the writers, and returns the acknowledged znodes with their data.
     pub(super) fn finish(mut self) -> Result<BTreeMap<String, Vec<u8>>> {
         self.stop.store(true, Ordering::Relaxed);
         for writer in self.writers.drain(..) {
@@ -123,7 +124,7 @@ impl Load {
 }
 
 impl Drop for Load {
-    /// The writers of a check that has failed must not disturb the next one.
+    /// Stops the writers, so that a failed check does not disturb the next check.
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
     }

@@ -67,7 +67,7 @@ impl LockClients {
         Ok(Self { shared, threads })
     }
 
-    /// Waits until the lock has been held `more` times from now, or a client has ended, which `finish` reports.
+    /// Waits for `more` additional lock acquisitions. Returns early if a client has exited; `finish` then reports its error.
     pub(super) fn wait_more(&self, more: u64, within: Duration) -> Result<()> {
         let turns = || self.shared.turns.load(Ordering::Relaxed);
         let from = turns();
@@ -79,7 +79,8 @@ impl LockClients {
         })
     }
 
-    /// Stops them, and returns how often the lock was held.
+    /// Stops the clients, and returns the number of lock acquisitions. Fails if a session was lost or mutual exclusion was
+    /// violated.
     pub(super) fn finish(mut self) -> Result<u64> {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut self.threads) {
@@ -99,7 +100,7 @@ impl Drop for LockClients {
     }
 }
 
-/// Its client moves the session to another server by itself.
+/// Opens a session with a client that automatically fails over to another of the `servers`.
 fn open_session(runtime: &Runtime, servers: &str) -> Result<Client> {
     runtime.block_on(async {
         let (client, _notices) = Client::start(Options {
@@ -134,7 +135,8 @@ async fn work(client: &Client, number: usize, shared: &Shared) -> Result<()> {
     Ok(())
 }
 
-/// Queues up, or holds the lock if it is this client's turn. A node of an earlier round may be deleted at any moment.
+/// Runs one step of the lock recipe: enqueues a znode, or briefly holds the lock if this client is first in the queue. Only the
+/// znode of the current `round` counts, because a deletion of an earlier znode may still be in flight.
 async fn look(
     client: &Client,
     number: usize,

@@ -69,14 +69,14 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// The name of the alert or of what is recorded.
+    /// Returns the name of the alert or of the recorded series.
     pub fn name(&self) -> String {
         let name = self.alert.as_ref().or(self.record.as_ref());
         name.cloned().unwrap_or_default()
     }
 }
 
-/// What the hand tool does.
+/// The subcommands that generate and inspect the monitoring files.
 #[derive(Subcommand)]
 pub enum Job {
     /// Write the rendered files that are committed.
@@ -85,7 +85,7 @@ pub enum Job {
     Expressions,
 }
 
-/// Carries out a job.
+/// Runs a monitoring subcommand.
 ///
 /// # Errors
 /// When a tool is missing, or a file cannot be read or written.
@@ -107,32 +107,32 @@ pub fn run(progress: &Progress, job: &Job) -> Result<()> {
     Ok(())
 }
 
-/// Finds promtool, or brings it.
+/// Returns the path of promtool, and downloads it if necessary.
 ///
 /// # Errors
-/// When it is not there and cannot be got from Debian.
+/// If promtool is not installed and cannot be fetched from Debian.
 pub fn promtool(progress: &Progress) -> Result<PathBuf> {
     debian::promtool(progress)
 }
 
-/// A file or directory of this checkout.
+/// Resolves `path` relative to the repository root.
 pub fn file(path: impl AsRef<Path>) -> PathBuf {
     root().join(path)
 }
 
-/// The text of a file of this checkout.
+/// Reads the text file at `path`, relative to the repository root.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the file cannot be read.
 pub fn text(path: impl AsRef<Path>) -> Result<String> {
     let path = file(path);
     fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// The names of the files in a directory of this checkout, sorted.
+/// Returns the sorted file names in `directory`, relative to the repository root.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the directory cannot be read.
 pub fn names(directory: &str) -> Result<Vec<String>> {
     let entries =
         fs::read_dir(file(directory)).with_context(|| format!("cannot read {directory}"))?;
@@ -142,19 +142,19 @@ pub fn names(directory: &str) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The rules, as they are committed.
+/// Parses the alerting and recording rules in the committed file [`RULES`].
 ///
 /// # Errors
-/// When they cannot be read.
+/// If the file cannot be read or parsed.
 pub fn rules() -> Result<Vec<Rule>> {
     let file: RuleFile = serde_saphyr::from_str(&text(RULES)?).context(RULES)?;
     Ok(file.groups.into_iter().flat_map(|g| g.rules).collect())
 }
 
-/// Every query of the rules and dashboards, with where it is.
+/// Returns every PromQL query of the rules and dashboards, as pairs of its location and its expression.
 ///
 /// # Errors
-/// When a file cannot be read or is laid out otherwise than expected.
+/// If a file cannot be read or parsed.
 pub fn expressions() -> Result<Vec<(String, String)>> {
     let rules = rules()?.into_iter();
     let mut all: Vec<_> = rules.map(|rule| (rule.name(), rule.expr)).collect();

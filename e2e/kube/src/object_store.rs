@@ -30,7 +30,7 @@ pub(super) struct RefusingStore {
 }
 
 impl RefusingStore {
-    /// Starts it.
+    /// Starts the mock store on a free port of the address `here`.
     pub(super) fn start(here: IpAddr) -> Result<Self> {
         let listener = TcpListener::bind((here, 0));
         let listener = listener.with_context(|| format!("an object store on {here}"))?;
@@ -42,7 +42,7 @@ impl RefusingStore {
                 if reported.load(Ordering::Relaxed) {
                     return;
                 }
-                // A client that goes in the middle is no concern of the others.
+                // Ignore I/O errors, so that a client that disconnects early does not stop the server.
                 drop(refuse(stream));
             }
         });
@@ -53,7 +53,7 @@ impl RefusingStore {
         })
     }
 
-    /// What a Secret with credentials for it has.
+    /// Returns the Secret data with which a backup connects to this store.
     pub(super) fn credentials(&self) -> Value {
         super::s3::credentials(self.address, "wrong")
     }
@@ -62,7 +62,7 @@ impl RefusingStore {
 impl Drop for RefusingStore {
     fn drop(&mut self) {
         self.ends.store(true, Ordering::Relaxed);
-        // It waits for a connection. If that fails, it has ended.
+        // Connect once to wake the thread from `accept`. If the connection fails, the thread has already exited.
         let woken = TcpStream::connect_timeout(&self.address, ASK_LIMIT).is_ok();
         if let Some(thread) = self.thread.take().filter(|_| woken) {
             drop(thread.join());
@@ -88,7 +88,7 @@ fn refuse(mut stream: TcpStream) -> std::io::Result<()> {
     )
 }
 
-/// Whether the head of a request is complete.
+/// Returns true if `head` contains the blank line that ends the HTTP request headers.
 fn ends_head(head: &[u8]) -> bool {
     head.windows(4).any(|end| end == b"\r\n\r\n")
 }

@@ -59,7 +59,7 @@ impl Origin {
         }
     }
 
-    /// Name of the Service that gives the pods their names.
+    /// Name of the headless Service that provides the pods' DNS names.
     pub(super) fn headless(self) -> String {
         format!("{}-headless", self.set())
     }
@@ -69,7 +69,7 @@ impl Origin {
         format!("{set}-{ordinal}.{headless}.{namespace}.svc.cluster.local")
     }
 
-    /// The specs of the Services by their names.
+    /// Returns the name and the spec of each Service of the old ensemble.
     fn services(self) -> Vec<(String, Value)> {
         let selector = json!({"app": self.set()});
         let (headless, for_clients) = match self {
@@ -103,7 +103,8 @@ impl Origin {
         ]
     }
 
-    /// The objects beside the StatefulSet and the Services that a migration reads.
+    /// Returns the layout's NetworkPolicy or ConfigMap, if any, which a migration reads in addition to the StatefulSet and
+    /// Services.
     fn other_objects(self) -> Option<Value> {
         let own = json!({"matchLabels": {"app": self.set()}});
         match self {
@@ -136,10 +137,10 @@ impl Origin {
     }
 }
 
-/// The ensemble that is created.
+/// The configuration of the Apache ZooKeeper ensemble to deploy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OldEnsemble<'a> {
-    /// Directory with the jars of its release.
+    /// Directory with the jars of the Apache ZooKeeper release.
     pub(super) jars: &'a Path,
     pub(super) origin: Origin,
     /// Additional options for Java.
@@ -147,8 +148,8 @@ pub(super) struct OldEnsemble<'a> {
 }
 
 impl OldEnsemble<'_> {
-    /// Creates it in a namespace that allows host paths. `image` is any that the nodes have. Returns its CA, if it has
-    /// TLS.
+    /// Deploys the ensemble in a new namespace that allows `hostPath` volumes. `image` can be any image that the nodes have.
+    /// Returns the CA if the ensemble uses TLS.
     pub(super) fn create(
         self,
         kubectl: &Kubectl,
@@ -255,10 +256,10 @@ impl OldEnsemble<'_> {
         self.origin == Origin::Pravega
     }
 
-    /// What a pod runs.
+    /// Returns the shell script that configures and starts Apache ZooKeeper in a pod.
     fn script(self, namespace: &str, java: &Path) -> String {
-        // Apache's servers lose their first election to a name that was not there yet. A pod that returns
-        // starts with the defaults.
+        // On the first start, wait for the peers' DNS names and disable negative DNS caching, because a missing name makes
+        // Apache's first election fail. A restarted pod uses the JVM's defaults.
         let awaited = 0..if self.is_dynamic() { 0 } else { SERVERS };
         format!(
             "echo $((${{HOSTNAME##*-}} + 1)) > /data/myid\n\
@@ -287,7 +288,7 @@ impl OldEnsemble<'_> {
         )
     }
 
-    /// `zoo.cfg`, for `printf`.
+    /// Returns `zoo.cfg` as a format string for the shell's `printf`, with escaped newlines.
     fn config(self, namespace: &str) -> String {
         let mut lines = vec![
             "dataDir=/data\\nmaxClientCnxns=0\\nadmin.enableServer=false\\npreAllocSize=1024"

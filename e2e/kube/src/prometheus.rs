@@ -42,10 +42,10 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts one where the addresses of pods are reachable, and waits until it is ready.
+    /// Starts Prometheus in this process's network namespace, which must reach the pods, and waits until it is ready.
     ///
     /// # Errors
-    /// When there is none to be had, or it does not start; the text has the end of its log.
+    /// If Prometheus cannot be fetched or does not start. A startup error includes the end of its log.
     pub(super) fn start(progress: &Progress, kubectl: &Kubectl, scale: TimeScale) -> Result<Self> {
         let program = debian::prometheus(progress)?;
         let directory = tempfile::tempdir()?;
@@ -83,7 +83,7 @@ impl Prometheus {
         Ok(started)
     }
 
-    /// What an expression gives now.
+    /// Evaluates a PromQL expression as an instant query.
     ///
     /// # Errors
     /// When Prometheus does not answer, or refuses the expression.
@@ -100,8 +100,8 @@ impl Prometheus {
         responses::alerts(&api::get(self.address, "/api/v1/alerts")?)
     }
 
-    /// Names and severities of the alerts of these namespaces, a regular expression, that have fired within this
-    /// time.
+    /// Returns the names and severities of the alerts that fired within the last `time`, in namespaces that match the regular
+    /// expression `namespaces`.
     ///
     /// # Errors
     /// When Prometheus does not answer.
@@ -136,7 +136,7 @@ fn flag(name: &str, value: impl std::fmt::Display) -> String {
     format!("--{name}={value}")
 }
 
-/// An address of loopback that nobody uses.
+/// Returns a loopback address with a free port.
 fn free_address() -> Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     Ok(listener.local_addr()?)

@@ -28,7 +28,7 @@ const STEP_BYTES: usize = 16 << 20;
 /// Pause between two steps of filling the disk.
 const STEP_PAUSE: Duration = Duration::from_millis(500);
 
-/// Where the volume of a claim is on this machine.
+/// Returns the host directory of the volume that is bound to `claim`.
 pub(super) fn volume_of(layout: &Layout, zke: &Zke<'_>, claim: &str) -> Result<PathBuf> {
     let (kubectl, namespace) = (zke.kubectl, zke.namespace);
     let claim = kubectl.get(namespace, &["pvc", claim])?;
@@ -65,8 +65,8 @@ impl SmallDisk {
         Ok(Self(place.to_owned()))
     }
 
-    /// Mounts an ext4 file system of `size` bytes, with ballast that leaves `free` bytes. Unlike those of a tmpfs, its
-    /// files do not count towards the memory limit of a pod.
+    /// Mounts an ext4 file system of `size` bytes, with a ballast file that leaves `free` bytes. Unlike on a tmpfs, files do not
+    /// count towards a pod's memory limit.
     pub(super) fn on_loop_device(place: &Path, size: u64, free: u64) -> Result<Self> {
         let of = fs::metadata(place)?;
         // The loop device keeps the unlinked image until it is unmounted.
@@ -96,12 +96,12 @@ impl SmallDisk {
         Ok(disk)
     }
 
-    /// Deletes the ballast.
+    /// Frees disk space by deleting the ballast file.
     pub(super) fn free(&self) -> Result<()> {
         Ok(fs::remove_file(self.0.join(BALLAST))?)
     }
 
-    /// Fills it step by step, until so much of it is left.
+    /// Grows the ballast file in steps until only `left_per_mille` thousandths of the disk are free.
     pub(super) fn fill(&self, left_per_mille: u64) -> Result<()> {
         let mut file = File::create(self.0.join(BALLAST))?;
         let step = vec![1; STEP_BYTES];
@@ -114,7 +114,7 @@ impl SmallDisk {
             }
             let next = step.len().min(usize::try_from(room)?);
             match file.write_all(step.get(..next).unwrap_or(&step)) {
-                // Somebody else took the last of it.
+                // Another writer has used up the remaining space.
                 Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(()),
                 other => other?,
             }
@@ -125,7 +125,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // A pod may still have it: only the place is what it was.
+        // Unmount lazily, because a pod may still use the file system.
         if let Err(error) = linux::detach(&self.0) {
             eprintln!("{} stays mounted: {error}", self.0.display());
         }

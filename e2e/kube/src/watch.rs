@@ -18,7 +18,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Begins with the present version of the object.
+    /// Starts watching an object. The first version delivered is its current state.
     pub(super) fn start(
         kubectl: &Kubectl,
         namespace: &str,
@@ -38,7 +38,7 @@ impl Watch {
         Ok(Self { kubectl, versions })
     }
 
-    /// The next version, or `None` if none came within `limit`.
+    /// Returns the object's next version, or `None` if none arrives within `limit`.
     pub(super) fn next_within(&self, limit: Duration) -> Result<Option<Value>> {
         match self.versions.recv_timeout(limit) {
             Ok(version) => Ok(Some(version.context("kubectl printed no JSON")?)),

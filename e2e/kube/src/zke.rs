@@ -52,7 +52,7 @@ impl Zke<'_> {
         items.cloned().context("kubectl printed no list")
     }
 
-    /// Waits until it is Ready for its present generation, telling why it is not.
+    /// Waits until the ensemble is `Ready` for its current generation, and prints the condition's message as progress.
     pub(super) fn wait_ready(&self, progress: &Progress, limit: Duration) -> Result<()> {
         progress.wait(&format!("ensemble {}", self.name), limit, || {
             let object = self.get()?;
@@ -70,7 +70,7 @@ impl Zke<'_> {
         })
     }
 
-    /// The address of its client Service.
+    /// Returns the address of the ensemble's client Service.
     pub(super) fn client_address(&self) -> Result<SocketAddr> {
         let service = format!("{}-client", self.name);
         connect::service(self.kubectl, self.namespace, &service, CLIENT_PORT)
@@ -83,7 +83,7 @@ impl Zke<'_> {
         Ok(pods)
     }
 
-    /// The uid of each pod, and how often its container was started again.
+    /// Maps each pod's name to its UID and container restart count. Any server restart changes the result.
     pub(super) fn instances(&self) -> Result<BTreeMap<String, (String, u64)>> {
         let life = |pod: &Value| -> Result<(String, (String, u64))> {
             let restarts = pod.pointer("/status/containerStatuses/0/restartCount");
@@ -136,12 +136,12 @@ pub(super) fn uids(pods: &[Value]) -> BTreeSet<String> {
     pods.iter().filter_map(uid).map(str::to_owned).collect()
 }
 
-/// Whether a condition of its status is `True`.
+/// Returns true if the status condition of type `name` is `True`.
 pub(super) fn is_true(object: &Value, name: &str) -> bool {
     condition(object, name).and_then(|c| c.get("status")?.as_str()) == Some("True")
 }
 
-/// A condition of its status.
+/// Returns the status condition of type `name`.
 pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     let conditions = object.pointer("/status/conditions")?.as_array()?;
     conditions

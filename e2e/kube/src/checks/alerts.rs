@@ -72,7 +72,7 @@ struct ExpectedAlert {
 }
 
 impl ExpectedAlert {
-    /// One about the cluster as a whole.
+    /// Returns an expected alert without labels to match, for alerts that concern the whole cluster.
     fn of_all(name: &'static str, severity: &'static str) -> Self {
         Self {
             name,
@@ -97,7 +97,7 @@ impl ExpectedAlert {
 }
 
 impl<'a> AlertMonitor<'a> {
-    /// Starts a Prometheus, and waits until it has seen every server and an operator that works.
+    /// Starts Prometheus, and waits until it has scraped every server and the operator that holds the Lease.
     fn start(context: &'a CheckContext<'a>) -> Result<Self> {
         let scale = match context.is_soak {
             true => TimeScale::SHIPPED,
@@ -130,13 +130,13 @@ impl<'a> AlertMonitor<'a> {
         Ok(watch)
     }
 
-    /// The labels of what is about this ensemble, as a selector.
+    /// Returns a PromQL label selector for this ensemble's series.
     fn selector(&self) -> String {
         let (namespace, ensemble) = (self.context.zke.namespace, self.context.zke.name);
         format!("{{namespace=\"{namespace}\", ensemble=\"{ensemble}\"}}")
     }
 
-    /// An alert about this ensemble, with these labels besides.
+    /// Returns an expected alert with this ensemble's namespace and name as labels, plus `labels`.
     fn expected(
         &self,
         name: &'static str,
@@ -157,12 +157,12 @@ impl<'a> AlertMonitor<'a> {
         }
     }
 
-    /// Waits until an alert fires that has been due for `wait` since `from`; how long that took.
+    /// Waits until the alert fires, which is due `wait` after `from`. Returns the time since `from`.
     fn fires(&self, expected: &ExpectedAlert, from: Instant, wait: Duration) -> Result<Duration> {
         self.until(expected, from, wait, true)
     }
 
-    /// Waits until it fires no more, for so long as it looks back.
+    /// Waits until the alert resolves, allowing for the rule's range window `looks_back`. Returns the time since `from`.
     fn ends(
         &self,
         expected: &ExpectedAlert,
@@ -203,12 +203,12 @@ impl<'a> AlertMonitor<'a> {
         Ok(took)
     }
 
-    /// Checks that nothing else has fired for this ensemble since this began.
+    /// Checks that no alerts other than `names` have fired in the ensemble's namespace since monitoring began.
     fn nothing_but(&self, names: &[&str]) -> Result<()> {
         self.only(self.context.zke.namespace, names)
     }
 
-    /// Checks that nothing at all has fired, for the operator neither.
+    /// Checks that no alert has fired for the ensemble or the operator since monitoring began.
     fn nothing_at_all(&self) -> Result<()> {
         let namespaces = format!("|{OPERATOR_NAMESPACE}|{}", self.context.zke.namespace);
         self.only(&namespaces, &[])
@@ -230,7 +230,7 @@ impl<'a> AlertMonitor<'a> {
     }
 }
 
-/// Alerts in short.
+/// Formats the states and labels of `alerts` on one line.
 fn shown(alerts: &[Alert]) -> String {
     let one = |alert: &Alert| {
         let labels: Vec<String> = alert
@@ -244,7 +244,7 @@ fn shown(alerts: &[Alert]) -> String {
     format!("[{}]", all.join("; "))
 }
 
-/// Ends a load when the ensemble is as wished, and sees that nothing acknowledged is lost.
+/// Waits until the ensemble is ready, stops `load`, and checks that every pod has all acknowledged writes.
 fn nothing_lost(context: &CheckContext<'_>, load: Load) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let acknowledged = load.finish()?;
@@ -256,7 +256,7 @@ fn nothing_lost(context: &CheckContext<'_>, load: Load) -> Result<String> {
     ))
 }
 
-/// The node of a pod.
+/// Returns the node on which `pod` runs.
 fn node(context: &CheckContext<'_>, pod: &Value) -> Result<Node> {
     let name = pod.pointer("/spec/nodeName").and_then(Value::as_str);
     let nodes = context.layout.nodes().into_iter();
@@ -264,8 +264,8 @@ fn node(context: &CheckContext<'_>, pod: &Value) -> Result<Node> {
     of_pod.next().context("a pod on no node")
 }
 
-/// Kills the server in a pod, and waits until its container runs and serves again. A pod that is deleted, even
-/// by force, has the time to transfer the leadership.
+/// Kills the server container of the pod `name`, and waits until it is ready again. Deleting the pod, even by force, would give
+/// the server time to transfer the leadership.
 fn kill_server(context: &CheckContext<'_>, name: &str) -> Result<()> {
     let before = pod(context, name)?;
     let id = |pod: &Value| -> Option<String> {
@@ -282,7 +282,7 @@ fn kill_server(context: &CheckContext<'_>, name: &str) -> Result<()> {
     })
 }
 
-/// The pod of this name.
+/// Returns the ensemble's pod called `name`.
 fn pod(context: &CheckContext<'_>, name: &str) -> Result<Value> {
     let pods = context.zke.pods()?.into_iter();
     let mut named = pods.filter(|pod| pod_name(pod) == name);

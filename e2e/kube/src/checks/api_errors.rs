@@ -19,14 +19,14 @@ const PAUSE_MAX_MS: usize = 6000;
 /// Minimum number of injections of each fault for the check to be meaningful.
 const DEALT_MIN: u64 = 3;
 
-/// The API server is killed in the middle of each wish.
+/// Kills and restarts the API server during each spec change.
 pub(super) fn api_server_is_restarted(context: &CheckContext<'_>) -> Result<String> {
     let mut random = Random::new(1);
     let mut restarts = 0;
     let figures = spec_changes::under_load(context, "/restarted-api", || {
         let restart = || {
             let mut pause = || Duration::from_millis(random.below(PAUSE_MAX_MS) as u64);
-            // The operator is in the middle of something then, each time of something else.
+            // The random delay interrupts the operator at a different step each time.
             std::thread::sleep(pause());
             restarts += 1;
             restart_api_server(context.progress, context.layout, pause())
@@ -36,7 +36,7 @@ pub(super) fn api_server_is_restarted(context: &CheckContext<'_>) -> Result<Stri
     Ok(format!("{restarts} restarts of the API server, {figures}"))
 }
 
-/// Between the operators and the API server stands a proxy that answers with errors.
+/// Applies the spec changes while a proxy between the operators and the API server injects errors.
 pub(super) fn api_server_returns_errors(context: &CheckContext<'_>) -> Result<String> {
     let bad = FaultyApiProxy::start(context.layout, 1)?;
     reconnect_operators(context)?;
@@ -54,7 +54,7 @@ pub(super) fn api_server_returns_errors(context: &CheckContext<'_>) -> Result<St
     Ok(format!("{dealt}; {figures}"))
 }
 
-/// Connections that are open stay what they are: operators begin anew.
+/// Restarts the operators, because their open connections are not rerouted when the proxy is added or removed.
 fn reconnect_operators(context: &CheckContext<'_>) -> Result<()> {
     let kubectl = context.zke.kubectl;
     delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?)

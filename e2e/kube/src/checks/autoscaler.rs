@@ -19,7 +19,7 @@ use crate::zke::{condition, role, text_at};
 /// Each observer's CPU request in this check. The example's target of 70% is then 35 millicores.
 const CPU_REQUEST: &str = "50m";
 
-/// The total CPU usage of the observers in millicores, and the number of observers that it calls for.
+/// Pairs of the observers' total CPU usage in millicores and the number of observers that the autoscaler should then request.
 const STEPS: [(usize, usize); 2] = [(270, 8), (120, 6)];
 
 pub(super) fn observers_follow_cpu_usage(context: &CheckContext<'_>) -> Result<String> {

@@ -1,5 +1,5 @@
-//! Tests backup and restore: an ensemble is deleted with all its volumes, and a new one restores its data. A drill
-//! comes first. Wrong credentials must be reported within seconds, and must not disrupt the ensemble.
+//! Tests backup and restore: after a recovery drill, an ensemble is deleted with all its volumes, and a new ensemble restores its
+//! data. Wrong credentials must be reported within seconds, and must not disrupt the ensemble.
 
 use std::time::{Duration, Instant};
 
@@ -62,12 +62,12 @@ pub(super) fn create_volume(context: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The spec of a backup on that volume.
+/// Returns a `spec.backup` that stores the backup under `path` on the volume of [`CLAIM`].
 pub(super) fn on_volume(path: &str) -> Value {
     json!({ "volume": { "claimName": CLAIM, "path": path } })
 }
 
-/// Deletes an ensemble with all volumes and has it back, with one voter and with three.
+/// Deletes an ensemble with all its volumes and restores it from its backup, first with three voters and then with one.
 pub(super) fn ensembles_come_back(context: &CheckContext<'_>) -> Result<String> {
     with_volume(context, || {
         let three = comes_back(context, 3, &on_volume("of/three"))?;
@@ -76,9 +76,9 @@ pub(super) fn ensembles_come_back(context: &CheckContext<'_>) -> Result<String> 
     })
 }
 
-/// Wrong credentials of a backup and of a restore.
+/// Checks that the conditions report wrong S3 credentials, both for a backup and for a restore.
 pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<String> {
-    // The checks run on this node.
+    // The mock store listens on node 1, in whose network namespace the checks run.
     let store = RefusingStore::start(context.layout.node(1)?.address().parse()?)?;
     let place = in_bucket(context, "wrong", &store.credentials())?;
     let before = uids(&context.zke.pods()?);
@@ -126,12 +126,12 @@ pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<
     Ok(format!("{of_backup}\n      {}", of_restore?))
 }
 
-/// The spec of a backup in a folder of this store.
+/// Creates a Secret with the credentials of `store`, and returns a `spec.backup` for `folder` in its bucket.
 pub(super) fn in_s3(context: &CheckContext<'_>, folder: &str, store: &S3) -> Result<Value> {
     in_bucket(context, folder, &store.credentials())
 }
 
-/// Creates a Secret with the credentials, and returns the spec of a backup with it.
+/// Creates a Secret with `credentials`, and returns a `spec.backup` that uses the Secret to write to `folder`.
 fn in_bucket(context: &CheckContext<'_>, folder: &str, credentials: &Value) -> Result<Value> {
     let name = format!("{folder}-quorate-backup");
     let secret = json!({
@@ -144,7 +144,8 @@ fn in_bucket(context: &CheckContext<'_>, folder: &str, credentials: &Value) -> R
     Ok(json!({ "url": format!("s3://{BUCKET}/{folder}"), "credentialsSecretName": name }))
 }
 
-/// Waits until a container of a pod has been started, and gives the moment.
+/// Waits until all containers in the status list at the JSON pointer `containers` have started. Returns the time at which that
+/// was seen.
 fn runs(context: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
     wait_for(&format!("the containers of {pod}"), RUNS_LIMIT, || {
         let found = context
@@ -164,8 +165,8 @@ fn runs(context: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Insta
     })
 }
 
-/// An ensemble with a backup in this place is lost, and a new one of the same name begins with it and
-/// continues it.
+/// Backs up an ensemble to `place` and deletes it. A new ensemble of the same name must restore the data, and keep backing up to
+/// the same location.
 pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value) -> Result<String> {
     let zke = Zke {
         name: "lost",
@@ -189,7 +190,7 @@ pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value)
     delete(&zke)?;
 
     let began = Instant::now();
-    // As with GitOps: the same manifest, with one more field.
+    // Restore as a GitOps user would: apply the same manifest with `spec.bootstrap` added.
     let mut restoring = lost.clone();
     set(
         &mut restoring,
@@ -226,7 +227,7 @@ pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value)
     ))
 }
 
-/// The ensemble of the checks under another name.
+/// Returns the default test manifest with the name of `zke` and the given number of voters.
 pub(super) fn with_name(zke: &Zke<'_>, voters: i32) -> Result<Value> {
     let mut ensemble = manifest();
     set(&mut ensemble, "/metadata/name", json!(zke.name))?;
@@ -234,7 +235,7 @@ pub(super) fn with_name(zke: &Zke<'_>, voters: i32) -> Result<Value> {
     Ok(ensemble)
 }
 
-/// Creates an ensemble that begins with the backup in this place.
+/// Creates an ensemble that bootstraps from the backup at `place`.
 pub(super) fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
     let mut ensemble = with_name(zke, voters)?;
     set(
@@ -246,7 +247,7 @@ pub(super) fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
     Ok(())
 }
 
-/// Writes through the client Service; returns the tree as it is then.
+/// Creates test znodes through the client Service, and returns them as read back from the voters.
 fn write(zke: &Zke<'_>) -> Result<Tree> {
     let mut client = connect::client(zke.client_address()?)?;
     client.create("/kept", b"", flags::PERSISTENT)?;
@@ -257,7 +258,8 @@ fn write(zke: &Zke<'_>) -> Result<Tree> {
     read(zke)
 }
 
-/// What clients have in the ensemble, on all its voters. It is ready before the server for backups is in sync.
+/// Reads the test znodes from every voter, and checks that they are equal. The backup server is skipped, because the ensemble can
+/// be ready before that server is in sync.
 fn read(zke: &Zke<'_>) -> Result<Tree> {
     let pods = zke.pods()?;
     let pods: Result<Vec<_>> = pods

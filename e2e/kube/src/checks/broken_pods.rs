@@ -32,7 +32,7 @@ pub(super) struct ExpectedCondition {
     pub(super) words: &'static [&'static str],
 }
 
-/// Breaks pods in five ways.
+/// Breaks pods in five ways, and checks that a condition reports each cause.
 pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> {
     let mut reported = Vec::new();
     for (field, value, said) in [
@@ -47,7 +47,7 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
         ),
         (
             "/spec/config",
-            // Only the server can find out that a file is missing.
+            // The operator cannot detect a missing file, so this setting gets as far as crashing a server.
             json!({ "java.security.auth.login.config": "/absent.conf" }),
             ExpectedCondition {
                 kind: "Degraded",
@@ -80,7 +80,8 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
     Ok(reported.join("\n      "))
 }
 
-/// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
+/// Waits for a pod whose UID is not in `before`, and returns the time. Reporting delays are measured from then, because the
+/// operator first waits until a restart is safe.
 fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
     wait_for("a new pod", SAID_LIMIT, || {
         let pods = context.zke.pods().map_err(|error| error.to_string())?;
@@ -89,8 +90,7 @@ fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Resu
     })
 }
 
-/// A voter that follows and is never ready: it does not stay so when what made it so is taken back, and no other one
-/// is restarted.
+/// Breaks a follower's readiness probe. Once the probe is reverted, the operator must replace that pod and no other.
 pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String> {
     let before = uids(&context.zke.pods()?);
     let probe = "/spec/template/spec/containers/0/readinessProbe/httpGet/path";
@@ -119,7 +119,7 @@ pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String
     ))
 }
 
-/// A container that stands before the server's in the list ends again and again: the server is not taken for it.
+/// Inserts a crashing sidecar as the pod's first container. The condition must blame the sidecar, not the server.
 pub(super) fn container_before_the_server(context: &CheckContext<'_>) -> Result<String> {
     let before = uids(&context.zke.pods()?);
     let pods = context.zke.pods()?;
@@ -151,7 +151,8 @@ pub(super) fn container_before_the_server(context: &CheckContext<'_>) -> Result<
     Ok(format!("{victim}: {reported}"))
 }
 
-/// Two of three voters of an ensemble of its own lose their volumes at once.
+/// Deletes the volumes of two of three voters in a separate ensemble. `QuorumAvailable` must name the pods and the recovery
+/// command.
 pub(super) fn lost_data_is_named(context: &CheckContext<'_>) -> Result<String> {
     let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let zke = Zke {
@@ -185,7 +186,7 @@ pub(super) fn lost_data_is_named(context: &CheckContext<'_>) -> Result<String> {
     reported
 }
 
-/// A container that asks for a Secret that is not there.
+/// Makes a container reference a missing Secret, and checks that `Degraded` names the Secret.
 fn a_secret_is_missing(context: &CheckContext<'_>) -> Result<String> {
     let before = uids(&context.zke.pods()?);
     let field = "/spec/template/spec/containers/0/envFrom";
@@ -205,7 +206,8 @@ fn a_secret_is_missing(context: &CheckContext<'_>) -> Result<String> {
     Ok(reported)
 }
 
-/// A voter has to leave its zone with an empty volume, and comes back by what the condition says.
+/// Forces a voter into another voter's zone. `ZoneFaultTolerant` must report this, and deleting the pod and its volume must fix
+/// it.
 fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
     let (victim, node) = follower(context)?;
     context.zke.kubectl.run(&["cordon", &node])?;
@@ -235,7 +237,7 @@ fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
     Ok(reported)
 }
 
-/// Deletes the volume of a voter, and the voter, and waits for another pod in its place.
+/// Deletes the claim and the pod of `victim`, and waits until the pod has been recreated.
 fn move_away(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     let claim = format!("data-{victim}");
     let namespace = context.zke.namespace;
@@ -251,7 +253,7 @@ fn move_away(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     recreate_pod(context, victim)
 }
 
-/// Deletes a pod, and waits until there is another one of its name.
+/// Deletes the pod `victim`, and waits until it has been recreated.
 fn recreate_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     let before = uids(&context.zke.pods()?);
     context
@@ -267,7 +269,7 @@ fn recreate_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     })
 }
 
-/// Suspends the operator, changes the template of the voters by hand, and lets a follower come back from that.
+/// Suspends the operator, applies `patch` to the voters' StatefulSet, and recreates a follower's pod. Returns the pod's name.
 fn break_one(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
     let mut suspended = manifest();
     set(&mut suspended, "/spec/suspend", json!(true))?;
@@ -287,7 +289,7 @@ fn break_one(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
     Ok(victim)
 }
 
-/// Changes the StatefulSet of the voters.
+/// Applies a JSON patch to the voters' StatefulSet.
 fn patch_set(context: &CheckContext<'_>, patch: &Value) -> Result<()> {
     let name = format!("{}-voter", context.zke.name);
     let (namespace, patch) = (context.zke.namespace, patch.to_string());
@@ -297,7 +299,7 @@ fn patch_set(context: &CheckContext<'_>, patch: &Value) -> Result<()> {
     Ok(())
 }
 
-/// A voter that does not lead, and its node.
+/// Returns the names of a follower's pod and of its node.
 fn follower(context: &CheckContext<'_>) -> Result<(String, String)> {
     let leader = context.zke.leader_pod()?;
     let pods = context.zke.pods()?;
@@ -310,7 +312,8 @@ fn follower(context: &CheckContext<'_>) -> Result<(String, String)> {
     ))
 }
 
-/// Waits until a condition has this reason and these words; returns both with the time that it took.
+/// Waits until the ensemble has the expected condition. Returns a summary with its reason, its message and the time since
+/// `began`.
 pub(super) fn wait_said(
     zke: &Zke<'_>,
     said: &ExpectedCondition,
@@ -339,7 +342,7 @@ pub(super) fn wait_said(
     ))
 }
 
-/// Only one pod is another one than before.
+/// Checks that exactly one of the pods with the UIDs in `before` has been replaced.
 fn same_but_one(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
     let after = uids(&context.zke.pods()?);
     let kept = after.intersection(before).count();

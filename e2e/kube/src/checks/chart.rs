@@ -22,7 +22,7 @@ const RELEASE: &str = "by-chart";
 /// Timeout for the objects of the uninstalled release to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// One voter is enough to see the chart work.
+/// Installs, tests and uninstalls the ensemble chart with one voter, and reinstalls it under another release name.
 pub(super) fn ensemble_by_helm(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;

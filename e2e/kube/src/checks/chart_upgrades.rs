@@ -17,7 +17,8 @@ use crate::repository_file;
 /// Maximum number of commits to search for the previous chart version.
 const COMMITS_MAX: &str = "200";
 
-/// The images of both versions are those that are on the cluster: what differs is all that Helm writes.
+/// Upgrades the operator's chart from its previous version. Both versions use the current images, so only the rendered objects
+/// differ.
 pub(super) fn chart_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
@@ -52,7 +53,7 @@ pub(super) fn chart_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// Puts the chart as it was before its present version into a directory; that version, and where it is.
+/// Extracts the previous version of the chart from Git into `directory`. Returns that version and the chart's path.
 fn chart_before(directory: &Path) -> Result<(String, PathBuf)> {
     let repository = repository_file("");
     let git =

@@ -15,7 +15,7 @@ use crate::{connect, zke};
 const SYNC_LIMIT: Duration = Duration::from_secs(10);
 
 impl CheckContext<'_> {
-    /// The client Service.
+    /// Returns the address of the ensemble's client Service.
     pub(super) fn service(&self) -> Result<SocketAddr> {
         self.zke.client_address()
     }
@@ -34,7 +34,7 @@ impl CheckContext<'_> {
     }
 }
 
-/// kazoo, Apache's Java client and the crate zookeeper-client.
+/// Runs kazoo, Apache's Java client and the `zookeeper-client` crate against the client Service.
 pub(super) fn work_through_the_service(context: &CheckContext<'_>) -> Result<String> {
     let connect = context.service()?.to_string();
     let own = env::current_exe()?;
@@ -44,7 +44,7 @@ pub(super) fn work_through_the_service(context: &CheckContext<'_>) -> Result<Str
     Ok(format!("{} through {connect}", names.join(", ")))
 }
 
-/// What was written through the Service is read from each pod, and the digests are equal.
+/// Writes through the client Service, and checks that all pods have equal trees and digests.
 pub(super) fn same_data_on_every_pod(context: &CheckContext<'_>) -> Result<String> {
     let mut client = connect::client(context.service()?)?;
     match client.create("/level", b"", flags::PERSISTENT) {
@@ -78,12 +78,12 @@ pub(super) fn same_data_on_every_pod(context: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-/// Waits until all pods are at the same zxid, and gives the digest that all have there.
+/// Waits until all pods have applied the same zxid, checks that their tree digests are equal, and returns the digest.
 pub(super) fn equal_digests(context: &CheckContext<'_>) -> Result<String> {
     equal_digests_of(&context.pods()?)
 }
 
-/// The same for pods as [`CheckContext::pods`] lists them.
+/// Like [`equal_digests`], for `pods` in the format of [`CheckContext::pods`].
 pub(super) fn equal_digests_of(pods: &[(String, SocketAddr, SocketAddr)]) -> Result<String> {
     let all = wait_for("pods at one zxid", SYNC_LIMIT, || {
         let mut all = Vec::new();
@@ -98,7 +98,7 @@ pub(super) fn equal_digests_of(pods: &[(String, SocketAddr, SocketAddr)]) -> Res
             Err(format!("{all:?}"))
         }
     })?;
-    // Trees that differ at one zxid stay a fault, even if one of them is mended later.
+    // Compare the digests outside the retry loop: a mismatch at the same zxid is a failure even if it is repaired later.
     let (_, digest) = all.first().context("no pods")?;
     let same = all.iter().all(|(_, other)| other == digest);
     ensure!(same, "the trees differ: {all:?}");

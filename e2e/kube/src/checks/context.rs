@@ -1,4 +1,4 @@
-//! Namespaces of their own for checks, and waits for the objects of an ensemble.
+//! Helpers of `CheckContext` that run a check in a temporary namespace, and wait for an ensemble's objects and conditions.
 
 use anyhow::{Result, anyhow};
 use quorate_testkit::progress::PollResult;
@@ -64,7 +64,7 @@ impl CheckContext<'_> {
         })
     }
 
-    /// Runs `work`, and waits until it has led to a new object for each one of `kinds`.
+    /// Runs `work`, and waits until all of the ensemble's objects of `kinds` have been replaced by objects with new UIDs.
     pub(super) fn replacing<T>(&self, kinds: &str, work: impl FnOnce() -> Result<T>) -> Result<()> {
         let before = uids(&self.zke.objects(kinds)?);
         anyhow::ensure!(!before.is_empty(), "the ensemble has no {kinds}");

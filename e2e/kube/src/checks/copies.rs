@@ -50,7 +50,8 @@ pub(super) fn namespace_is_restored(context: &CheckContext<'_>) -> Result<String
                     pod_name(&object)
                 );
             }
-            // The restore tool has become a field manager of this label.
+            // The operator must be able to remove the `team` label, although the restore tool has become one of its field
+            // managers.
             zke.patch(&json!({ "voters": { "template": null } }))?;
             context.wait_objects("pods", |pods| {
                 pods.iter()
@@ -61,7 +62,7 @@ pub(super) fn namespace_is_restored(context: &CheckContext<'_>) -> Result<String
     })
 }
 
-/// Copies a running ensemble into another namespace. After a restart of both, neither has the other's writes.
+/// Clones a running ensemble into another namespace. After both are restarted, neither may have the other's writes.
 pub(super) fn copy_becomes_a_clone(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         return Ok(
@@ -81,7 +82,7 @@ pub(super) fn copy_becomes_a_clone(context: &CheckContext<'_>) -> Result<String>
 fn clone(original: &CheckContext<'_>, copy: &CheckContext<'_>) -> Result<()> {
     let (from, to) = (&original.zke, &copy.zke);
     restore(to, &from.objects(OWNED)?)?;
-    // The operator does not know of these pods yet, so they must refuse to start by themselves.
+    // The copy has no `ZkEnsemble` yet, so its servers must refuse to start without help from the operator.
     let exit = "/status/containerStatuses/0/lastState/terminated";
     copy.wait_objects("pods", |pods| {
         pods.iter().filter_map(|pod| pod.pointer(exit)).count() == 3

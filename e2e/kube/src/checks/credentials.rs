@@ -33,7 +33,7 @@ const STATUS_LIMIT: Duration = Duration::from_secs(5);
 /// Length of the operator's key in bytes.
 const KEY_LEN: usize = 32;
 
-/// Writes another key beside the one that there is, and waits until the servers have what follows from it.
+/// Rotates the operator's key, and waits until every server has loaded the password derived from the new key.
 pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let instances = context.zke.instances()?;
@@ -84,7 +84,7 @@ pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<Str
     ))
 }
 
-/// What docs/security/credentials.md tells people to do.
+/// Follows docs/security/credentials.md: copies the Secret's `key` to `previous`, and stores a new random `key`.
 fn rotate(kubectl: &Kubectl) -> Result<()> {
     let secrets = kubectl.get(OPERATOR_NAMESPACE, &["secrets"])?;
     let secrets = secrets.pointer("/items").and_then(Value::as_array);
@@ -111,7 +111,7 @@ fn rotate(kubectl: &Kubectl) -> Result<()> {
     Ok(())
 }
 
-/// What the `zoo.cfg` of the ensemble has for a key.
+/// Returns the value of `key` in the `zoo.cfg` of the ensemble's ConfigMap.
 fn setting(context: &CheckContext<'_>, key: &str) -> Result<String> {
     let name = format!("{}-config", context.zke.name);
     let config = context
@@ -124,7 +124,7 @@ fn setting(context: &CheckContext<'_>, key: &str) -> Result<String> {
     Ok(value.with_context(|| format!("no {key}"))?.to_owned())
 }
 
-/// What a server says of its settings.
+/// Returns the `settings` object of a server's `/v1/status` response.
 fn settings_of(address: SocketAddr) -> Result<Value> {
     let status = plain_http::send(address, "GET /v1/status", STATUS_LIMIT)?.ok()?;
     let mut status: Value = serde_json::from_str(&status)?;

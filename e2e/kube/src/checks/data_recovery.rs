@@ -33,14 +33,15 @@ const GONE_LIMIT: Duration = Duration::from_secs(60);
 /// Finalizer that blocks the deletion of a claim, which prevents its pod from being recreated.
 const FINALIZER: &str = "quorate.dev/e2e";
 
-/// Writes, and gives what was acknowledged.
+/// Runs a short write load below `base`, and returns the acknowledged znodes with their data.
 fn write(context: &CheckContext<'_>, base: &str) -> Result<BTreeMap<String, Vec<u8>>> {
     let load = Load::start(context.service()?, base, WRITERS)?;
     load.wait_more(WARM, WARM_LIMIT)?;
     load.finish()
 }
 
-/// The same manifest is applied right after the deletion, while Kubernetes still deletes what was there.
+/// Deletes the ensemble and reapplies its manifest at once, while the old objects are still being garbage-collected. The ensemble
+/// must keep its id and its data.
 pub(super) fn recreated_ensemble_has_its_data(context: &CheckContext<'_>) -> Result<String> {
     let acknowledged = write(context, "/recreated")?;
     let before = context.zke.get()?;
@@ -63,8 +64,8 @@ pub(super) fn recreated_ensemble_has_its_data(context: &CheckContext<'_>) -> Res
     ))
 }
 
-/// All but one voter lose their volumes. The plugin recovers from that one, after the operator has refused to recover
-/// from what nobody saw.
+/// Deletes the volumes of all voters but one, and recovers from the survivor with `kubectl quorate recover`. A request with the
+/// wrong zxid must be refused first.
 pub(super) fn continues_from_one_voter(context: &CheckContext<'_>) -> Result<String> {
     let acknowledged = write(context, "/left")?;
     equal_digests(context)?;
@@ -108,7 +109,8 @@ pub(super) fn continues_from_one_voter(context: &CheckContext<'_>) -> Result<Str
     ))
 }
 
-/// All pods go at once, and some with their volumes: a leader that goes on would synchronize those when they return.
+/// Deletes all pods at once, and the volumes of the pods in `lost`. If the leader kept running, it would resynchronize the
+/// emptied voters.
 pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
     let delete = |kind: &str, names: &[String]| {
         let mut words = vec!["delete", kind, "--namespace", zke.namespace];
@@ -128,7 +130,8 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
         words.extend(claims.iter().map(String::as_str));
         zke.kubectl.run(&words)
     };
-    // Servers take seconds to stop. Until all have, no pod may get an empty volume and fill it from them.
+    // Servers take seconds to stop. A finalizer holds the claims until then, so that no new pod can synchronize from an old
+    // server.
     patch_claims("finalizers")?;
     delete("pvc", &claims)?;
     let pods = zke.pods()?;
@@ -140,7 +143,7 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
     });
     patch_claims("$deleteFromPrimitiveList/finalizers")?;
     stopped?;
-    // A pod that returns before its claim has gone keeps the volume.
+    // A pod that is recreated before its claim is gone keeps the old volume, so delete such pods again.
     wait_for("the volumes to go", GONE_LIMIT, || {
         let kept = before.iter().filter(|(pod, uid)| volume(pod) == *uid);
         let kept: Vec<String> = kept.map(|(pod, _)| (*pod).clone()).collect();
@@ -157,7 +160,7 @@ fn claim_of(pod: &str) -> String {
     format!("data-{pod}")
 }
 
-/// The last transaction that a pod has, by its own words.
+/// Returns the last logged zxid that the server in the pod `name` reports.
 fn last_zxid(context: &CheckContext<'_>, name: &str) -> Result<String> {
     let pods = context.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) == name);

@@ -19,7 +19,8 @@ use crate::zke::{node_name, pod_name, text_at};
 /// Number of connections whose zone is counted.
 const CONNECTIONS: usize = 100;
 
-/// Curator resolves only the names in its connect string, so it is lost if it follows the member lines.
+/// Checks that Curator keeps its locks with TLS and through a listener. Curator can resolve only the names in its connect string
+/// here, so the check fails if it switches to the addresses in `/zookeeper/config`.
 pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let summary = context.in_namespace("curator", |context| {
@@ -57,7 +58,8 @@ pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Res
             context.wait_healthy(3)
         })?;
 
-        // A listener is a single address, which does not promise to survive a dead node.
+        // A listener has a single address and is not guaranteed to survive a node failure, so test it only with a rolling
+        // restart.
         context.progress.wait("the end of the locks", super::READY_LIMIT, || {
             IdleHolders::poll_released(context.service()?)
         })?;
@@ -73,12 +75,13 @@ pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Res
     Ok(summary)
 }
 
-/// The node of the checks shares its zone with each other node in turn, which then dies.
+/// Puts the clients' node into one zone with each other node in turn, and then fails that other node. Connections must stay in
+/// the zone, and no lock may be lost.
 pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let (zones, nodes) = (zones(context)?, context.layout.nodes());
     let (own, others) = nodes.split_first().context("no node")?;
-    // Like those of Oracle Cloud, this zone is no DNS label.
+    // Like Oracle Cloud's zone names, this name is not a valid DNS label.
     let zone = "UK-LONDON-1-AD-1";
     let mut summaries = Vec::new();
     for partner in others {
@@ -94,7 +97,7 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) ->
                 "--overwrite",
             ])?;
             let mut wanted = with_observers(&[(zone.to_owned(), String::new())].into(), 2)?;
-            // All clients have one address.
+            // All clients share one IP address, so disable the per-address connection limit.
             set(
                 &mut wanted,
                 "/spec/config",
@@ -128,7 +131,7 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) ->
     Ok(summaries.join("; "))
 }
 
-/// Connects to each address in turn, and counts the sessions of servers on `nodes`.
+/// Connects to the published addresses in turn, and returns how many of the sessions were created by servers on `nodes`.
 fn count_local_connections(context: &CheckContext<'_>, nodes: &[&str]) -> Result<usize> {
     let (object, pods) = (context.zke.get()?, context.zke.pods()?);
     let members = object.pointer("/status/members").and_then(Value::as_array);

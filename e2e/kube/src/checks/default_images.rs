@@ -14,9 +14,9 @@ use crate::{binary, repository_file};
 /// Timeout for a kubelet to report an imported image.
 const LIMIT: Duration = Duration::from_secs(90);
 
-/// An installation fails at once without the images. With the images on the nodes it is accepted, and never pulls.
+/// Checks that the chart refuses to install while the nodes lack its default images, and otherwise sets `imagePullPolicy: Never`.
 pub(super) fn are_never_pulled(context: &CheckContext<'_>) -> Result<String> {
-    // Not on the nodes yet, even if this check has run on the cluster before.
+    // Use a fresh tag, so that the nodes lack the images even if this check has run on the cluster before.
     let tag = format!("check-{}", jiff::Timestamp::now().as_second());
     let install = || {
         helm(context.zke.kubectl, |command| {

@@ -20,7 +20,7 @@ const NAMESPACE: &str = "quorate-e2e-gone";
 /// The resource kinds that make up an ensemble.
 const KINDS: &str = "statefulsets,services,configmaps,poddisruptionbudgets,pods";
 
-/// Deletes the ensemble, makes it again on its volumes, and deletes the namespace.
+/// Deletes the ensemble, recreates it on its retained volumes, and then deletes the namespace.
 pub(super) fn deleted_ensembles_go(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     let kubectl = context.zke.kubectl;

@@ -76,7 +76,8 @@ fn large_tree(
     let gap = load.longest_gap_since(began);
     ensure!(gap < GAP_LIMIT, "no write for {gap:?}");
 
-    // An agent that is stopped in order uploads its last writes, and one in a disaster does not.
+    // Make the store unreachable first. On a graceful shutdown the backup agent would upload its last writes, unlike in a
+    // disaster.
     store
         .iter_mut()
         .try_for_each(|store| store.fail(StoreFault::Away))?;
@@ -124,7 +125,8 @@ fn large_tree(
     ))
 }
 
-/// An address of the ensemble that outlasts it, as the DNS name of its Service does for clients in pods.
+/// Creates a Service that survives the ensemble's deletion, and returns its address. It stands in for the stable DNS name that
+/// clients in pods would use.
 fn lasting_address(zke: &Zke<'_>) -> Result<SocketAddr> {
     let name = format!("{}-address", zke.name);
     let of_clients = zke
@@ -156,7 +158,7 @@ fn fill(address: SocketAddr) -> Result<()> {
     Ok(client.close()?)
 }
 
-/// Waits until the backup has been read back.
+/// Waits until `status.backup.provenAt` shows that the backup has been read back and verified.
 pub(super) fn wait_proven(zke: &Zke<'_>, limit: Duration) -> Result<()> {
     wait_for("a proven backup", limit, || {
         thread::sleep(Duration::from_secs(1));
@@ -166,7 +168,7 @@ pub(super) fn wait_proven(zke: &Zke<'_>, limit: Duration) -> Result<()> {
     })
 }
 
-/// Restores to a zxid and to a time. Then the backup is damaged, and loses a file.
+/// Checks point-in-time restores to a zxid and to a timestamp, and that a backup with a corrupt or missing log is refused.
 pub(super) fn restore_is_exact_or_refused(context: &CheckContext<'_>) -> Result<String> {
     with_volume(context, || {
         let zke = Zke {
@@ -183,7 +185,7 @@ pub(super) fn restore_is_exact_or_refused(context: &CheckContext<'_>) -> Result<
         client.create("/counter", b"", flags::PERSISTENT)?;
         let mut stats = Vec::new();
         for _ in 0..100 {
-            // Each write has a millisecond of its own.
+            // Give each write a distinct `mtime`, so that a timestamp identifies one write.
             thread::sleep(Duration::from_millis(2));
             stats.push(client.set("/counter", b"")?);
         }

@@ -42,12 +42,12 @@ const LAST_PAGES: [&str; 4] = [
     "kubernetes/upgrade.md",
 ];
 
-/// Commands that look, and those that change little.
+/// Runs the documentation's commands that are read-only or make only small changes.
 pub(super) fn commands_in_the_pages(context: &CheckContext<'_>) -> Result<String> {
     run(context, RunEnvironment::Cluster)
 }
 
-/// Commands that restart, scale and install.
+/// Runs the documentation's commands that restart or scale an ensemble, or install a chart.
 pub(super) fn long_commands_in_the_pages(context: &CheckContext<'_>) -> Result<String> {
     run(context, RunEnvironment::ClusterLong)
 }
@@ -126,13 +126,13 @@ fn run_all(
     Ok(())
 }
 
-/// Takes back settings of the operator that a block has changed, such as its namespaces: the next one expects an
-/// operator that looks after all ensembles.
+/// Reinstalls the operator if a documented command has changed its Helm values. The next code block expects an operator that
+/// watches all namespaces.
 fn operator_as_installed(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let kubectl = context.zke.kubectl;
     let images = place.directory().join(IMAGES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
-    // There are no values after a block has uninstalled it.
+    // Reading the values fails if a documented command has uninstalled the operator.
     if install::values(kubectl).is_ok_and(|values| values == installed) {
         return Ok(());
     }
@@ -148,7 +148,7 @@ fn operator_as_installed(context: &CheckContext<'_>, place: &BlockRunner) -> Res
     )
 }
 
-/// The ensemble of the pages: it has TLS beside its plain port.
+/// Returns the manifest of the ensemble that the documentation assumes, with both a TLS and a plaintext client port.
 fn manifest() -> Value {
     json!({
         "apiVersion": "quorate.dev/v1alpha1",
@@ -170,7 +170,8 @@ fn a_zone(zke: &Zke<'_>) -> Result<String> {
     Ok(zone.context("the status names no zone")?.to_owned())
 }
 
-/// A place with the programs of the pages, whose kubectl has the namespace as its own.
+/// Returns a runner for the documentation's code blocks, with their programs on the `PATH` and kubectl set to the check's
+/// namespace.
 fn workplace(context: &CheckContext<'_>) -> Result<BlockRunner> {
     let kubectl = quorate_testkit::tools::kubectl()?;
     let plugin = binary("QUORATE_PLUGIN_BIN")?;
@@ -196,7 +197,7 @@ fn workplace(context: &CheckContext<'_>) -> Result<BlockRunner> {
     Ok(place)
 }
 
-/// Helm, whose releases of the operator take the images that are on the cluster, since no registry has them.
+/// Installs a `helm` wrapper script that makes the operator's chart use the locally loaded images, which no registry has.
 fn helm(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let values = place.directory().join(IMAGES);
     fs::write(&values, install::values(context.zke.kubectl)?.to_string())?;

@@ -1,4 +1,4 @@
-//! Runs `kubectl quorate drill` for the checks of backups and of standby sites.
+//! Runs `kubectl quorate drill`, a trial restore into a temporary pod, for the checks of backups and of standby sites.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use super::plugin::plugin;
 /// Timeout for the deleted pod of a drill to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs a drill from the ensemble's default source. It must pass, reach each of the `zxids`, and remove its pod. Returns
-/// its recovery time.
+/// Runs a recovery drill from the ensemble's default source, and returns a summary with the recovery time. The drill must pass,
+/// recover at least up to each of the `zxids`, and delete its pod.
 pub(super) fn run_drill(
     context: &CheckContext<'_>,
     ensemble: &str,

@@ -25,11 +25,11 @@ struct Case {
     field: &'static str,
     value: Value,
     says: &'static str,
-    /// The number of pods that get the change: none if the operator can validate it.
+    /// The number of pods that restart with the change. Zero if the operator detects the error before the rollout.
     restarts: usize,
 }
 
-/// Breaks the spec in four ways, one after the other.
+/// Applies four broken specs in turn, and checks that each restarts at most one pod.
 pub(super) fn broken_specs_stop_at_one_pod(context: &CheckContext<'_>) -> Result<String> {
     let cases = [
         Case {
@@ -78,7 +78,7 @@ pub(super) fn broken_specs_stop_at_one_pod(context: &CheckContext<'_>) -> Result
     ))
 }
 
-/// A voter that is deleted while the rollout of a broken image stands returns with the image that it last ran.
+/// Deletes a voter's pod while the rollout of a broken image is stalled. The pod must be recreated with its previous image.
 pub(super) fn deleted_pod_returns_unchanged(context: &CheckContext<'_>) -> Result<String> {
     with_lock(&context.zke, |holder| {
         let mut broken = manifest();

@@ -49,7 +49,7 @@ pub(super) fn operators_end_at_failpoints(context: &CheckContext<'_>) -> Result<
 }
 
 impl FailpointExits {
-    /// Notes where operators ended, and deletes pods whose kubelet would wait before it starts them again.
+    /// Records the failpoints at which operators have exited, and deletes pods in `CrashLoopBackOff` to skip the kubelet's delay.
     fn note(&mut self, kubectl: &Kubectl) -> Result<()> {
         let list = kubectl.get(OPERATOR_NAMESPACE, &["pods"])?;
         let pods = list.pointer("/items").and_then(Value::as_array);
@@ -65,7 +65,8 @@ impl FailpointExits {
                 let words = words.and_then(Value::as_str).unwrap_or_default();
                 let site = words.lines().find_map(site);
                 if let (Some(site), Some(uid), Some(restarts)) = (site, uid, restarts) {
-                    // The end of a container that has not started again yet counts for the next start.
+                    // Key each exit by the restart count that follows it, so that an exit is not counted again once it moves to
+                    // `lastState`.
                     let start = restarts + u64::from(state == "/state/terminated");
                     self.0.insert((uid.to_owned(), start), site);
                 }
@@ -81,19 +82,19 @@ impl FailpointExits {
     }
 }
 
-/// The failpoint that a line of the log names, as the chart has operators log.
+/// Returns the name of the failpoint in a line of the operator's JSON log, if the line has one.
 fn site(line: &str) -> Option<String> {
     let line: Value = serde_json::from_str(line).ok()?;
     Some(line.pointer("/fields/site")?.as_str()?.to_owned())
 }
 
-/// Takes the variable off the operator, also where a check that was ended in its middle has left it.
+/// Removes the failpoint variable from the operator's Deployment. Also cleans up after an interrupted run.
 pub(super) fn end_no_more(kubectl: &Kubectl) -> Result<()> {
     set_variable(kubectl, &format!("{VARIABLE}-"))
 }
 
-/// Sets a variable of the operators, `NAME=VALUE`, or takes it away, `NAME-`, and waits for none: some end
-/// before they are ready.
+/// Sets (`NAME=VALUE`) or removes (`NAME-`) an environment variable of the operator. Does not wait for the rollout, because a pod
+/// may exit at a failpoint before it is ready.
 fn set_variable(kubectl: &Kubectl, assignment: &str) -> Result<()> {
     let list = kubectl.get(OPERATOR_NAMESPACE, &["deployments"])?;
     let name = list.pointer("/items/0").map(pod_name);

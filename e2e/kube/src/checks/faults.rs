@@ -25,13 +25,13 @@ pub(super) const ALL_LIMIT: Duration = Duration::from_secs(30);
 /// Number of pipelined reads during verification. A long load writes several hundred thousand znodes.
 const READS_AT_ONCE: usize = 100;
 
-/// The leader's pod is deleted by force.
+/// Force-deletes the leader's pod under a write load.
 pub(super) fn leader_pod_dies(context: &CheckContext<'_>) -> Result<String> {
     let leader = context.zke.leader_pod()?;
     under_load(context, "/leader-dies", &[leader], LEADER_LIMIT)
 }
 
-/// All pods are deleted by force at once.
+/// Force-deletes all pods at once under a write load.
 pub(super) fn all_pods_die(context: &CheckContext<'_>) -> Result<String> {
     let pods: Vec<String> = context.zke.pods()?.iter().map(zke::pod_name).collect();
     under_load(context, "/all-die", &pods, ALL_LIMIT)
@@ -46,8 +46,8 @@ fn under_load(
     under_load_when(context, base, limit, || replace_by_force(context, victims))
 }
 
-/// Deletes pods of the ensemble by force, and waits until others run in their place: a kubelet may let a
-/// process live on for a while, with which nothing would have been tested.
+/// Force-deletes the pods `victims`, and waits until their replacements are ready. The kubelet may keep an old process running
+/// for a while, so a check that did not wait could pass without any fault.
 pub(super) fn replace_by_force(context: &CheckContext<'_>, victims: &[String]) -> Result<()> {
     let before = zke::uids(&context.zke.pods()?);
     delete_by_force(context.zke.kubectl, context.zke.namespace, victims)?;
@@ -65,7 +65,7 @@ pub(super) fn replace(context: &CheckContext<'_>, pod: &str) -> Result<()> {
     context.zke.wait_ready(context.progress, READY_LIMIT)
 }
 
-/// Waits until pods of these names are ready that are none of those of before.
+/// Waits until each pod in `victims` is ready with a UID that is not in `before`.
 pub(super) fn wait_replaced(
     context: &CheckContext<'_>,
     victims: &[String],
@@ -81,7 +81,7 @@ pub(super) fn wait_replaced(
     })
 }
 
-/// Deletes pods as if their nodes had lost them.
+/// Force-deletes `pods` with no grace period, and does not wait for them to stop.
 pub(super) fn delete_by_force(kubectl: &Kubectl, namespace: &str, pods: &[String]) -> Result<()> {
     let mut words = vec!["delete", "pod", "--namespace", namespace];
     words.extend(["--force", "--grace-period=0", "--wait=false"]);
@@ -90,8 +90,7 @@ pub(super) fn delete_by_force(kubectl: &Kubectl, namespace: &str, pods: &[String
     Ok(())
 }
 
-/// Lets something happen under load, and sees that writes go on within `limit` and that all voters come
-/// back with everything that was acknowledged.
+/// Injects a fault under a write load. Checks that writes resume within `limit`, and that every pod has all acknowledged writes.
 pub(super) fn under_load_when(
     context: &CheckContext<'_>,
     base: &str,
@@ -102,7 +101,7 @@ pub(super) fn under_load_when(
     load.wait_more(WARM, Duration::from_secs(20))?;
     let killed = Instant::now();
     happens()?;
-    // Long enough for the limit to be exceeded if it is going to be.
+    // Wait longer than `limit`, so that a slow recovery is reported as a measured gap instead of a timeout.
     load.wait_more(WARM, limit * 3)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     load.wait_more(WARM, limit)?;
@@ -125,7 +124,7 @@ pub(super) fn under_load_when(
     ))
 }
 
-/// Reads everything that was acknowledged from each pod.
+/// Checks that every pod has all `acknowledged` znodes with their data.
 pub(super) fn check_all_there(
     context: &CheckContext<'_>,
     acknowledged: &BTreeMap<String, Vec<u8>>,
@@ -139,7 +138,7 @@ pub(super) fn check_all_there(
     Ok(())
 }
 
-/// Each of these nodes is there with its data.
+/// Checks that `client` can read all `acknowledged` znodes with their data.
 pub(super) fn check_writes(
     client: &mut Client,
     acknowledged: &BTreeMap<String, Vec<u8>>,

@@ -25,7 +25,8 @@ const ENABLED_LIMIT: Duration = Duration::from_secs(600);
 /// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-/// Applies the example with this change, and runs `work` on the ready ensemble.
+/// Applies `examples/hardened.yaml` with `field` set to `value`. Runs `work` on the ready ensemble, and passes it the unmodified
+/// example.
 fn with_example(
     context: &CheckContext<'_>,
     (field, value): (&str, Value),
@@ -53,7 +54,7 @@ fn with_example(
     Ok(said)
 }
 
-/// No session and no write is lost in the three phases.
+/// Enables peer TLS under load. No session or write may be lost in the phases `Accept`, `Prefer` and `Require`.
 pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String> {
     with_example(context, ("/spec/tls", json!({})), |context, example| {
         let zke = &context.zke;
@@ -89,7 +90,7 @@ pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String
     })
 }
 
-/// The servers have the passwords, and a voter that loses only its log volume is synchronized again.
+/// Checks that the superuser's password from the Secret works, and that a voter resynchronizes after losing only its log volume.
 pub(super) fn passwords_and_log_volumes(context: &CheckContext<'_>) -> Result<String> {
     with_example(context, ("/spec/tls", json!({})), |context, _| {
         let mut client = connect::client(context.service()?)?;

@@ -24,7 +24,8 @@ const LOST_LIMIT: Duration = Duration::from_secs(5);
 /// Timeout for a change to converge. Each voter restart takes a ten-second stabilization delay plus startup.
 const DONE_LIMIT: Duration = Duration::from_secs(240);
 
-/// Restart, more voters, a leadership transfer, and the leader among those that leave.
+/// Measures the time without a leader during a rolling restart, a scale-up, a leadership transfer, and a scale-down that removes
+/// the leader.
 pub(super) fn planned_work(context: &CheckContext<'_>) -> Result<String> {
     let name = context.zke.name;
     let restart = || context.zke.restart();
@@ -50,8 +51,8 @@ pub(super) fn planned_work(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// Does one thing, and gives for how long there was no leader. It may cost so many changes of the leader, all of
-/// them planned.
+/// Runs the operation `act`, which must cause exactly `leaders` leader changes and no unplanned election. Returns a summary with
+/// the longest time without a leader.
 fn step(
     context: &CheckContext<'_>,
     what: &str,
@@ -93,7 +94,7 @@ fn step(
     Ok(format!("{what} {} ms", longest.as_millis()))
 }
 
-/// The leader's node goes and comes back, and then a follower's.
+/// Fails and recovers the leader's node, and then a follower's node, while no client is connected.
 pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("the nodes of a cluster of somebody else are not taken away");
@@ -109,7 +110,7 @@ pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// Takes a node away until the ensemble says so, and gives how long it took until a server led that is elsewhere.
+/// Fails a node until the ensemble reports `Ready=False`. Returns the time from the failure until a server on another node leads.
 fn lose(context: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     let node = victim(context, of_leader)?;
     let pods = context.zke.pods()?;

@@ -30,7 +30,8 @@ const LIFETIME: Duration = Duration::from_secs(90 * 86_400);
 /// Timeout for the operator's next reconcile.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// The operator says what is missing, asks for the certificate when it can, and starts the servers with it.
+/// Checks that the operator reports a missing cert-manager, creates a `Certificate` once its CRD exists, and starts the servers
+/// with the issued Secret.
 pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
@@ -95,7 +96,7 @@ fn wait_for_reason(zke: &Zke<'_>, wanted: &str) -> Result<()> {
     })
 }
 
-/// The kind, without its rules.
+/// Returns a minimal CRD for cert-manager's `Certificate`, without schema validation.
 fn kind() -> Value {
     let any = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     json!({

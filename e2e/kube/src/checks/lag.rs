@@ -38,7 +38,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const DATA_LEN: usize = 2000;
 const WRITERS: usize = 2;
 
-/// The connections of the full load, and the writes that each has in flight.
+/// The number of connections of the saturating load, and the number of pipelined writes on each.
 const FULL_CONNECTIONS: usize = 8;
 const FULL_DEPTH: usize = 30;
 
@@ -100,8 +100,8 @@ fn start(context: &CheckContext<'_>) -> Result<Voters> {
     })
 }
 
-/// Requests a drain, a scale-down, a class change and a restart while a voter lags. The first three must wait. The restart
-/// must take the lagging voter first. The value of `slow_down` is kept until then.
+/// Requests a drain, a scale-down, a StorageClass change and a rolling restart while a voter lags. The first three must wait, and
+/// the restart must begin with the lagging voter. The guard that `slow_down` returns is held until then.
 fn changes_wait<T>(
     context: &CheckContext<'_>,
     voters: &Voters,
@@ -220,7 +220,7 @@ fn wait_for_voter(context: &CheckContext<'_>, pod: &str) -> Result<()> {
         })
 }
 
-/// Waits for the end of the rollout.
+/// Waits until the rollout has finished, and returns `figures` with the servers' common digest appended.
 fn finish(context: &CheckContext<'_>, figures: &str) -> Result<String> {
     context.wait_healthy(3)?;
     Ok(format!("{figures}, digest {}", equal_digests(context)?))

@@ -62,7 +62,7 @@ pub(super) struct ElectionMonitor {
 }
 
 impl ElectionMonitor {
-    /// Begins with the servers of now, all of which have to answer.
+    /// Records the current metrics of all servers as the baseline. Fails if a server does not answer.
     pub(super) fn begin(context: &CheckContext<'_>) -> Result<Self> {
         let mut watch = Self::default();
         for pod in context.zke.pods()? {
@@ -74,7 +74,7 @@ impl ElectionMonitor {
         Ok(watch)
     }
 
-    /// Looks at all servers, and gives why one of them does not answer: it may start or stop.
+    /// Polls the metrics of all `pods`, even if some fail because they are starting or stopping. Returns the first error.
     pub(super) fn look(&mut self, pods: &[Value]) -> Result<()> {
         let looks: Vec<Result<()>> = pods.iter().map(|pod| self.look_at(pod)).collect();
         looks.into_iter().collect()
@@ -88,11 +88,12 @@ impl ElectionMonitor {
         );
         let uid = uid(pod).context("a pod without uid")?;
         let before = self.servers.insert(uid.to_owned(), now);
-        // A process that is another one counts from 0 again.
+        // A counter that has decreased means that the process has restarted, so the baseline is zero.
         let before = before
             .filter(|before| before.absences <= now.absences)
             .unwrap_or_default();
-        // One that starts has a leader to find, at the second try if need be. Nobody waits for it.
+        // Ignore a starting server's first search for the leader, even if it takes a second election. No client waits for that
+        // server.
         let starts = before.absences == 0 && now.absences <= 1;
         if !starts {
             let absent = Duration::from_millis(now.absent_ms.saturating_sub(before.absent_ms));

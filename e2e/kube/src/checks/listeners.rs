@@ -21,7 +21,7 @@ const SESSION: Duration = Duration::from_secs(10);
 /// A fake load balancer address from the documentation range TEST-NET-1.
 const BALANCED: &str = "192.0.2.7";
 
-/// One by a port of the nodes, by which a client reads, and one for a load balancer, which is played here.
+/// Adds and removes a NodePort listener and a LoadBalancer listener. The check itself acts as the load balancer controller.
 pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let before = uids(&context.zke.pods()?);
@@ -70,7 +70,7 @@ fn service(context: &CheckContext<'_>, listener: &str) -> String {
     format!("{}-listener-{listener}", context.zke.name)
 }
 
-/// What the status says about a Service; null while it says nothing.
+/// Returns the entry for `service` in `status.endpoints`, or null if there is none yet.
 fn endpoint(context: &CheckContext<'_>, service: &str) -> Result<Value, String> {
     let object = context.zke.get().map_err(|error| error.to_string())?;
     let all = object
@@ -81,7 +81,7 @@ fn endpoint(context: &CheckContext<'_>, service: &str) -> Result<Value, String> 
     Ok(found.next().cloned().unwrap_or_default())
 }
 
-/// A client connects by the address of each node that has a server.
+/// Connects and reads through the NodePort `port` on each node that runs a server.
 fn read_by_every_node(context: &CheckContext<'_>, port: u16) -> Result<()> {
     for pod in context.zke.pods()? {
         let node = pod.pointer("/status/hostIP").and_then(Value::as_str);
@@ -97,7 +97,7 @@ fn read_by_every_node(context: &CheckContext<'_>, port: u16) -> Result<()> {
     Ok(())
 }
 
-/// What a load balancer's controller writes.
+/// Writes an ingress address into the status of `service`, as a load balancer controller would.
 fn give_an_address(context: &CheckContext<'_>, service: &str) -> Result<()> {
     let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": BALANCED }] } } });
     let status = status.to_string();

@@ -26,7 +26,7 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
 /// Returns the address for a connection attempt.
 type Resolver<'a> = &'a (dyn Fn() -> Result<SocketAddr> + Sync);
 
-/// Runs on each new connection.
+/// A callback that authenticates each new connection.
 type Login<'a> = &'a (dyn Fn(&mut Client) -> Result<()> + Sync);
 
 /// A handle to the running client.

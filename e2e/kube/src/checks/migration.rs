@@ -65,7 +65,7 @@ pub(super) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
     )
 }
 
-/// The old leader's pod is unschedulable for a while, in the middle of the switch.
+/// Migrates while the old leader's pod is temporarily unschedulable in the middle of the switch.
 pub(super) fn slow_old_leader(context: &CheckContext<'_>) -> Result<String> {
     run(
         context,
@@ -252,7 +252,7 @@ fn admission_policy_survives_recreation(
     stays_stopped(context, origin)
 }
 
-/// Where the old servers take clients.
+/// Returns the client addresses of the old Apache ZooKeeper pods.
 fn old_servers(context: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
     let pod = |ordinal| {
         context.zke.kubectl.get(
@@ -265,7 +265,7 @@ fn old_servers(context: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketA
         .collect()
 }
 
-/// The trees of these servers, once the sessions of the clients have ended.
+/// Waits until all `servers` have equal trees, and returns the trees. They may differ while client sessions are still ending.
 fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
     wait_for("equal trees", READY_LIMIT, || {
         let compared = tree::read_all(servers).and_then(|trees| {
@@ -277,7 +277,8 @@ fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
     })
 }
 
-/// Creates the ensemble, which follows the old one and changes nothing of it.
+/// Creates the `ZkEnsemble` from the migration plan. Checks that it follows the old ensemble without changing the old
+/// StatefulSet.
 fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
     let Zke {
         kubectl,
@@ -324,7 +325,8 @@ fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authori
     Ok(())
 }
 
-/// Creates the ensemble with a certificate of the old CA. The preview names what the certificate lacks.
+/// Creates the `ZkEnsemble` with a certificate from the old CA. Checks that the migration's blockers list the names that the
+/// certificate lacks, and then adds those names.
 fn follow_with_tls(
     context: &CheckContext<'_>,
     origin: Origin,
@@ -345,7 +347,7 @@ fn follow_with_tls(
     let tls =
         json!({"client": {"mode": "Allow"}, "peer": {"mode": "Require"}, "secretName": SECRET});
     set(&mut manifest, "/spec/tls", tls)?;
-    // The script of these pods has its settings in a form that the plan cannot read.
+    // The old pods get their settings from a startup script, which `migrate plan` cannot read.
     set(&mut manifest, "/spec/config/tickTime", json!("3000"))?;
     set(
         &mut manifest,
@@ -383,14 +385,14 @@ fn follow_with_tls(
     names.push(old_pods);
     names.extend(stackable::service_names(kubectl, namespace)?);
     kubectl.apply(namespace, &stackable::secret(authority, SECRET, names))?;
-    // The kubelet takes up to two minutes to bring a changed Secret to a running pod.
+    // Recreate the pods, because the kubelet takes up to two minutes to update a mounted Secret.
     kubectl.delete_pods(
         namespace,
         &[&format!("--selector=quorate.dev/ensemble={name}")],
     )
 }
 
-/// There, back, and there again.
+/// Migrates to the new servers, rolls back to the old servers, and migrates again.
 fn switch(
     context: &CheckContext<'_>,
     origin: Origin,
@@ -424,7 +426,8 @@ fn switch(
     stays_stopped(context, origin)?;
     kubernetes_keeps_the_endpoints(context, origin, "orders-voter-")?;
     if (origin, course) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
-        // The middle server cannot leave last, so one old and one new server must form a quorum under a new leader.
+        // With server 2 as the leader, the rollback cannot move the leader's vote last. One old and one new server must then form
+        // a quorum under a new leader.
         plugin(context, &["transfer", context.zke.name, "--to", "2"])?;
     }
     go(&["--back"])?;
@@ -437,13 +440,14 @@ fn switch(
     go(&[])
 }
 
-/// The old client Service has three endpoints, all pods of this prefix. Only those of Kubernetes name their pod.
+/// Waits until the old client Service has three endpoints, all for pods whose names start with `prefix`. Only endpoints managed
+/// by Kubernetes, not by the operator, name their pod.
 fn kubernetes_keeps_the_endpoints(
     context: &CheckContext<'_>,
     origin: Origin,
     prefix: &str,
 ) -> Result<()> {
-    // The new pods do not have its target port, so the operator keeps the endpoints.
+    // The new pods lack the target port of Stackable's Service, so the operator manages its endpoints instead of Kubernetes.
     if origin == Origin::Stackable {
         return Ok(());
     }
@@ -468,7 +472,7 @@ fn kubernetes_keeps_the_endpoints(
     })
 }
 
-/// Asks for each old pod as its StatefulSet would.
+/// Checks with a server-side dry run that the admission policy denies the old StatefulSet's pods, and admits an unrelated pod.
 fn old_pods_are_refused(context: &CheckContext<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
@@ -482,7 +486,7 @@ fn old_pods_are_refused(context: &CheckContext<'_>, origin: Origin) -> Result<()
             "spec": {"containers": [{"name": "zookeeper", "image": old.pointer("/spec/template/spec/containers/0/image")}]},
         }))
     };
-    // Further pods could form a quorum of their own.
+    // Include one ordinal beyond the old replicas, because additional old pods could form a quorum of their own.
     for ordinal in 0..=SERVERS {
         let answer = create(format!("{}-{ordinal}", origin.set()))
             .unwrap_or_else(|error| format!("{error:#}"));
@@ -520,8 +524,8 @@ fn stays_stopped(context: &CheckContext<'_>, origin: Origin) -> Result<()> {
         })
 }
 
-/// Ends the migration. The owner recreates the old StatefulSet, and is then retired by the printed commands. The old
-/// Service goes on.
+/// Finishes the migration. The old StatefulSet must stay scaled down when its simulated owner recreates it, the printed cleanup
+/// commands must remove it, and writes through the old Service must continue.
 fn finish(
     context: &CheckContext<'_>,
     origin: Origin,

@@ -33,7 +33,7 @@ pub(super) fn with_deleted_volumes(context: &CheckContext<'_>) -> Result<String>
     context.in_namespace("delete", |context| run(context, "Delete"))
 }
 
-/// Deletes the operator's Lease and key. A change of the members then shows that it can still log in to the servers.
+/// Deletes the operator's Lease and key Secret. Scaling the voters then proves that the operator can still log in to the servers.
 pub(super) fn in_the_operators_namespace(context: &CheckContext<'_>) -> Result<String> {
     with_lock(&context.zke, |_| {
         for object in [
@@ -165,7 +165,7 @@ fn delete_secret(context: &CheckContext<'_>, suffix: &str) -> Result<()> {
         .map(drop)
 }
 
-/// The deletions that must not restart a server.
+/// Deletes each kind of object whose loss must not restart a server.
 fn delete_around_the_pods(
     context: &CheckContext<'_>,
     holder: &LockHolder<'_>,
@@ -209,7 +209,7 @@ fn delete_around_the_pods(
     })
 }
 
-/// The deletions that stop all voters.
+/// Stops all voters in three ways: by deleting their pods, deleting their StatefulSet, and scaling the StatefulSet to zero.
 fn delete_the_pods(context: &CheckContext<'_>, holder: &LockHolder<'_>) -> Result<()> {
     let zke = &context.zke;
     survives(context, holder, "all pods", || {
@@ -223,7 +223,7 @@ fn delete_the_pods(context: &CheckContext<'_>, holder: &LockHolder<'_>) -> Resul
         holder,
         "the voters, by scaling their StatefulSet",
         || {
-            // An active operator may undo the scaling before any pod is deleted.
+            // Suspend the operator, which could otherwise undo the scaling before any pod is deleted.
             zke.patch(&json!({ "suspend": true }))?;
             context.wait_condition("Progressing", "Suspended")?;
             zke.run(&[

@@ -15,7 +15,7 @@ use crate::zke::uids;
 /// Timeout for the NetworkPolicy to be created or deleted.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Switches it on and off again; no pod is restarted for it.
+/// Enables and disables `spec.networkPolicy`. Checks the generated NetworkPolicy, and that no pod restarts.
 pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let before = uids(&context.zke.pods()?);
@@ -77,7 +77,7 @@ pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String
     )
 }
 
-/// The policies of the ensemble.
+/// Lists the ensemble's NetworkPolicy objects.
 fn policies(context: &CheckContext<'_>) -> Result<Vec<Value>> {
     let selector = format!("quorate.dev/ensemble={}", context.zke.name);
     let words = ["networkpolicies", "--selector", &selector];

@@ -32,7 +32,7 @@ const WARM_LIMIT: Duration = Duration::from_secs(40);
 /// Timeout for the conditions to report an unavailable voter.
 const SAID_LIMIT: Duration = Duration::from_secs(60);
 
-/// The leader's node goes, and then another one.
+/// Fails and recovers the leader's node, and then a follower's node, under a write load.
 pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let mut said = Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     Ok(said.join("\n      "))
 }
 
-/// The leader's zone goes, with its voter and its two observers of six.
+/// Fails and recovers the leader's zone, which has one voter and two of the six observers.
 pub(super) fn zone_with_observers_is_lost(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let wanted = with_observers(&zones(context)?, 6)?;
@@ -73,7 +73,7 @@ pub(super) fn zone_with_observers_is_lost(context: &CheckContext<'_>) -> Result<
     Ok(format!("the zone of {}: {figures}", node.name))
 }
 
-/// Fails on a cluster that the harness has not created, because it cannot take its nodes away.
+/// Fails unless the harness created the cluster, because it cannot simulate node outages on other clusters.
 pub(super) fn ensure_own_cluster(context: &CheckContext<'_>) -> Result<()> {
     ensure!(
         foreign_kubeconfig(context.layout).is_none(),
@@ -98,7 +98,8 @@ pub(super) fn wait_nodes_recovered(context: &CheckContext<'_>) -> Result<()> {
     })
 }
 
-/// A node with or without the leader, and not the one in which this program runs.
+/// Picks a node to fail: the leader's node if `of_leader`, and otherwise another node. Never picks the node in whose network
+/// namespace the checks run.
 pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node> {
     let usable: Vec<Node> = context.layout.nodes().into_iter().skip(1).collect();
     wait_for("a leader on the right node", READY_LIMIT, || {
@@ -115,7 +116,7 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
         if let Some(node) = node {
             return Ok(node.clone());
         }
-        // It leads where this program runs: another pod is asked to.
+        // The leader is on the node that the checks run on. Restart its pod to move the leadership elsewhere.
         replace(context, &leader).map_err(|error| error.to_string())?;
         Err(format!("{leader} leads"))
     })

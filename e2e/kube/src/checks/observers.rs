@@ -30,7 +30,7 @@ const GONE_LIMIT: Duration = Duration::from_secs(90);
 /// The zone label of nodes.
 pub(super) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// Six over three zones, then 9, 3 and 5 by `kubectl scale`, a zone without and with them again, and none.
+/// Starts six observers in three zones, scales them to 9, 3 and 5, empties and refills a zone, and finally removes all observers.
 pub(super) fn observers_come_and_go(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     let voters = voters(context)?;
@@ -90,7 +90,7 @@ pub(super) fn observers_come_and_go(context: &CheckContext<'_>) -> Result<String
 /// Maps each zone to the name of a node in it.
 pub(super) type Zones = BTreeMap<String, String>;
 
-/// Finds them.
+/// Returns the cluster's zones from the node labels. Fails unless there are exactly three.
 pub(super) fn zones(context: &CheckContext<'_>) -> Result<Zones> {
     let nodes = context.zke.kubectl.get(context.zke.namespace, &["nodes"])?;
     let nodes = nodes.pointer("/items").and_then(Value::as_array);
@@ -113,7 +113,7 @@ fn voters(context: &CheckContext<'_>) -> Result<BTreeSet<String>> {
     Ok(voters.filter_map(uid).map(str::to_owned).collect())
 }
 
-/// The ensemble that is tested, with so many observers.
+/// Returns the default test manifest with `replicas` observers spread over `zones`.
 pub(super) fn with_observers(zones: &Zones, replicas: usize) -> Result<Value> {
     let zones: Vec<Value> = zones.keys().map(|zone| json!({ "name": zone })).collect();
     let mut wanted = manifest();
@@ -130,7 +130,7 @@ pub(super) fn scale(context: &CheckContext<'_>, replicas: u8) -> Result<()> {
     Ok(())
 }
 
-/// Waits until so many serve in each zone, and checks that they are there and have ids of their own.
+/// Waits until the zones have `counts` observer pods. Checks that each server has the observer role and a unique id.
 fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let pods = wait_for("observers as wanted", GONE_LIMIT, || {
@@ -172,8 +172,7 @@ fn on(pod: &Value, node: &str) -> bool {
     pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
 }
 
-/// The page of the leader, which knows all members, shows each in the zone of its node, and so do those of the
-/// others, as far as they know members.
+/// Checks that each server's status page shows the correct zone for the members that it lists, and that the leader's lists all.
 fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let pods = context.zke.pods()?;
     let mut wanted = BTreeMap::new();
@@ -202,7 +201,7 @@ fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     Ok(())
 }
 
-/// The Service of a zone leads to so many observers on its nodes only, which serve reads and writes.
+/// Checks that each zone's Service routes to the given number of observers, all in that zone, and serves reads and writes.
 fn stay_in_zone<'a>(
     context: &CheckContext<'_>,
     zones: impl Iterator<Item = ((&'a String, &'a String), usize)>,
@@ -216,7 +215,7 @@ fn stay_in_zone<'a>(
         let address = connect::service(kubectl, namespace, &service, CLIENT_PORT)?;
         let mut client = connect::client(address)?;
         let path = format!("/observed/{zone}");
-        // Ephemeral: gone when the same is asked again.
+        // Flag 1 makes the znode ephemeral, so that a later call can create it again.
         client.create(&path, zone.as_bytes(), 1)?;
         let (found, _) = client.get(&path, false)?;
         ensure!(
@@ -247,7 +246,8 @@ fn wait_zone_service(
     })
 }
 
-/// No new pod comes to the first zone, and its observers go; then the zone is back.
+/// Cordons the first zone's node and deletes its observers. The zone's Service must fall back to the voters, and the observers
+/// must return after the node is uncordoned.
 fn empty_a_zone(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let (zone, node) = zones.first_key_value().context("a zone")?;
@@ -260,7 +260,7 @@ fn empty_a_zone(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
         let others = zones.iter().skip(1);
         stay_in_zone(context, others.zip([2, 1])).context("beside the empty one")
     });
-    // Whatever came of it: other checks need the node.
+    // Uncordon the node even after a failure, because other checks need it.
     kubectl.run(&["uncordon", node])?;
     emptied.with_context(|| format!("without pods in {zone}, of {namespace}"))?;
     spread(context, zones, [2, 2, 1])
@@ -287,7 +287,7 @@ fn emptied(context: &CheckContext<'_>, zone: &str) -> Result<()> {
     })
 }
 
-/// Without observers in the spec everything of theirs goes.
+/// Removes `spec.observers`, and waits until all of the observers' objects are deleted.
 fn no_observers(context: &CheckContext<'_>) -> Result<()> {
     let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     kubectl.apply(namespace, &manifest())?;

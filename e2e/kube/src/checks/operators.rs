@@ -67,14 +67,13 @@ impl<'a> StoppedOperator<'a> {
 
 impl Drop for StoppedOperator<'_> {
     fn drop(&mut self) {
-        // A second time changes nothing.
         if let Err(error) = self.scale(self.replicas) {
             eprintln!("the operators stay stopped: {error:#}");
         }
     }
 }
 
-/// Who is in the Lease: the pod's name, and a random number behind it.
+/// Returns the holder identity of the operator's Lease: a pod name followed by a random suffix.
 fn holder(kubectl: &Kubectl) -> Result<String> {
     let leases = kubectl.get(OPERATOR_NAMESPACE, &["leases"])?;
     let holder = leases.pointer("/items/0/spec/holderIdentity");
@@ -89,7 +88,7 @@ pub(super) fn operator_pods(kubectl: &Kubectl) -> Result<Vec<String>> {
     Ok(pods.into_iter().flatten().map(pod_name).collect())
 }
 
-/// The pod of the operator that works is deleted by force; the other one works on.
+/// Force-deletes the operator pod that holds the Lease, and checks that another operator takes over and reconciles.
 pub(super) fn operator_pod_dies(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     let before = holder(kubectl)?;
@@ -113,7 +112,7 @@ pub(super) fn operator_pod_dies(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// All servers and all operators are deleted by force at once, and one of the operators works again.
+/// Force-deletes all server and operator pods at once. Writes must resume, and a new operator must acquire the Lease.
 pub(super) fn all_pods_and_operators_die(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     let before = holder(kubectl)?;

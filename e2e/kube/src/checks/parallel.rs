@@ -23,7 +23,7 @@ const PASSED: &str = "passed";
 pub(super) struct CheckQueue<'a>(pub(super) &'a Path);
 
 impl CheckQueue<'_> {
-    /// Takes a check; false if another process has it.
+    /// Claims `check` for this process. Returns false if another worker has already claimed it.
     pub(super) fn take(&self, check: &str) -> Result<bool> {
         match File::create_new(self.file(check)) {
             Ok(_) => Ok(true),
@@ -36,7 +36,7 @@ impl CheckQueue<'_> {
         Ok(fs::write(self.file(check), PASSED)?)
     }
 
-    /// A check that nobody took, or whose worker died, has not passed.
+    /// Returns true if a worker has recorded a pass. False if `check` was never claimed, failed, or its worker died.
     fn has_passed(&self, check: &str) -> bool {
         fs::read(self.file(check)).is_ok_and(|content| content == PASSED.as_bytes())
     }
@@ -46,10 +46,10 @@ impl CheckQueue<'_> {
     }
 }
 
-/// Runs the chosen long checks on `clusters` new clusters, whose names are that of `layout` with a number.
+/// Runs the selected long checks on `clusters` new clusters, each named after `layout` with a number appended.
 ///
 /// # Errors
-/// When a tool cannot be fetched or a worker cannot be started. A failing check is an exit code.
+/// If a tool cannot be fetched or a worker cannot be started. A failed check is reported in the exit code instead.
 pub fn run_on_clusters(
     progress: &Progress,
     layout: &Layout,
@@ -62,7 +62,7 @@ pub fn run_on_clusters(
     );
     let layouts = (1..=clusters).map(|number| Layout::new(&format!("{}{number}", layout.name())));
     let layouts = layouts.collect::<Result<Vec<_>>>()?;
-    // The workers have no route to the outside.
+    // Download the tools first, because the workers' network namespaces have no Internet access.
     Tools::ensure(progress)?;
     fetch_programs(progress, choice)?;
     let directory = tempfile::tempdir()?;
@@ -74,7 +74,7 @@ pub fn run_on_clusters(
                 .context("cannot start unshare")
         })
         .collect();
-    // All are waited for before an error is returned, so that each takes its cluster down.
+    // Wait for all workers before returning an error, so that each can delete its cluster.
     let ends: Vec<Result<_>> = workers
         .into_iter()
         .map(|worker| Ok(worker?.wait()?))

@@ -52,7 +52,7 @@ pub(super) struct PinnedClients {
 }
 
 impl PinnedClients {
-    /// None yet; `elsewhere` is where a client goes whose server stops.
+    /// Creates an empty set of clients. A client whose server stops resumes its session at the address `elsewhere`.
     pub(super) fn new(elsewhere: SocketAddr) -> Self {
         Self {
             stop: Arc::default(),
@@ -63,9 +63,9 @@ impl PinnedClients {
         }
     }
 
-    /// Lists the pods: connects to those that are ready and new, and notes those that still run.
+    /// Lists and returns the pods. Starts a client for each new ready pod, and records which pods are not terminating.
     pub(super) fn look(&mut self, context: &CheckContext<'_>) -> Result<Vec<Value>> {
-        // Taken before the request: the answer is at least this new, however long it takes.
+        // Take the time before listing the pods, so that the list is at least as recent as the timestamp.
         let asked = Instant::now();
         let pods = context.zke.pods()?;
         let there: Vec<String> = pods
@@ -93,8 +93,7 @@ impl PinnedClients {
         Ok(pods)
     }
 
-    /// What clients noticed that they should not have: a connection that broke before its pod was
-    /// stopped, or a session that ended.
+    /// Returns the unexpected disruptions: connections that broke before their pod was deleted, and sessions that were lost.
     pub(super) fn noticed(&self) -> Vec<String> {
         let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
         let early = record
@@ -107,7 +106,7 @@ impl PinnedClients {
             .collect()
     }
 
-    /// Ends them and gives the number of operations that succeeded.
+    /// Stops the clients, and returns the number of successful operations.
     pub(super) fn finish(self) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         for worker in self.workers.into_values() {
@@ -157,7 +156,7 @@ fn work(
     }
 }
 
-/// The session goes on through the Service, with its ephemeral.
+/// Resumes the session of `client` at `elsewhere`, and checks that its ephemeral znode `path` still exists.
 fn continues_elsewhere(client: &Client, elsewhere: SocketAddr, path: &str) -> Result<(), Failure> {
     let began = Instant::now();
     loop {

@@ -12,7 +12,8 @@ use super::validation::set;
 use super::{CheckContext, as_before, published};
 use crate::zke::{Zke, node_name, text_at};
 
-/// Two of three nodes are busy, so the scheduler's resource scores favour the third for every voter.
+/// Checks that voters spread over nodes without zone labels, even when two of the three nodes are busy and the scheduler's
+/// resource scores favour the third.
 pub(super) fn voters_spread_without_zones(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     let outcome = remove_zone_labels(&context.zke, &zones).and_then(|()| {
@@ -33,7 +34,7 @@ pub(super) fn voters_spread_without_zones(context: &CheckContext<'_>) -> Result<
     Ok(summary)
 }
 
-/// The ensemble serves on all its addresses, and reports that it cannot survive the node's loss.
+/// Pins all voters to one node. The ensemble must serve on all its addresses, and report `NodeFaultTolerant=False`.
 pub(super) fn single_node_is_reported(context: &CheckContext<'_>) -> Result<String> {
     let node = zones(context)?.into_values().next().context("no node")?;
     context.in_namespace("one-node", |context| {
@@ -49,7 +50,7 @@ pub(super) fn single_node_is_reported(context: &CheckContext<'_>) -> Result<Stri
     })
 }
 
-/// A kubelet sets its labels only when it registers its node, so they stay removed.
+/// Removes the zone label from all nodes. A kubelet sets labels only when it registers its node, so it does not restore them.
 fn remove_zone_labels(zke: &Zke<'_>, zones: &Zones) -> Result<()> {
     for node in zones.values() {
         zke.run(&["label", "node", node, &format!("{ZONE_LABEL}-")])?;
@@ -65,7 +66,8 @@ pub(super) fn restore_zone_labels(zke: &Zke<'_>, zones: &Zones) -> Result<()> {
     Ok(())
 }
 
-/// Creates a pod that requests a third of the node's CPU and memory. It lacks its image, but the scheduler counts it.
+/// Creates a pod that requests a third of the node's CPU and memory. The pod never starts, because its image is missing, but the
+/// scheduler counts its requests.
 fn reserve_a_third(zke: &Zke<'_>, node: &str) -> Result<()> {
     let object = zke.kubectl.get(zke.namespace, &["node", node])?;
     let cores = text_at(&object, "/status/capacity/cpu").parse::<u64>();

@@ -19,7 +19,7 @@ const ASSIGNED: i64 = 1_000_680_000;
 
 const POLICY: &str = "assigned-ids";
 
-/// Runs `work` while the operator's chart has these further values.
+/// Runs `work` while the operator's Helm release has the additional values `more`.
 fn with_values<T>(
     context: &CheckContext<'_>,
     more: &Value,
@@ -36,7 +36,8 @@ fn with_values<T>(
     done
 }
 
-/// Imitates the constraint `restricted-v2`: a pod without ids gets the namespace's, and one with others is refused.
+/// Returns admission policies that imitate OpenShift's `restricted-v2` constraint: a pod without a user id is assigned one, and a
+/// pod with a different id is denied.
 fn policies(namespaces: &[&str]) -> Value {
     let pods = json!({
         "namespaceSelector": {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}]},
@@ -72,7 +73,7 @@ fn policies(namespaces: &[&str]) -> Value {
     json!({"apiVersion": "v1", "kind": "List", "items": items})
 }
 
-/// Runs `work` under those policies.
+/// Runs `work` while admission policies assign and enforce user ids in the ensemble's and the operator's namespaces.
 fn with_policies<T>(context: &CheckContext<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let Zke {
         kubectl, namespace, ..
@@ -106,7 +107,8 @@ fn with_policies<T>(context: &CheckContext<'_>, work: impl FnOnce() -> Result<T>
     done
 }
 
-/// The operator, an ensemble, its backup and its restore run with assigned ids. An earlier ensemble is not touched.
+/// Checks that the operator, an ensemble, its backup and its restore work with cluster-assigned user ids, and that an existing
+/// ensemble stays unchanged.
 pub(super) fn ids_are_assigned(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     let template = || {
@@ -148,7 +150,7 @@ pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<St
     let example = std::fs::read_to_string(repository_file("examples/platform.yaml"))?;
     let mut example: Value =
         serde_saphyr::from_str(&example.replace("YOUR-IMAGE", image.context("no image")?))?;
-    // Only a container that can write to the volume keeps running.
+    // The sidecar runs a server on the scratch volume, so it keeps running only if that volume is writable.
     let helper = json!(["dev", "--dir", "/scratch/dev", "--port", "12181"]);
     for (container, arguments) in [
         ("initContainers", json!(["--version"])),

@@ -32,7 +32,7 @@ pub(super) fn plugin(context: &CheckContext<'_>, words: &[&str]) -> Result<Strin
     shell::run(&mut command)
 }
 
-/// What it says where it has to fail.
+/// Runs the kubectl plugin with `words`, and checks that it fails with a message that contains `says`.
 pub(super) fn refused(context: &CheckContext<'_>, words: &[&str], says: &str) -> Result<()> {
     match plugin(context, words) {
         Ok(printed) => bail!("{words:?} was done: {printed}"),
@@ -47,7 +47,7 @@ pub(super) fn refused(context: &CheckContext<'_>, words: &[&str], says: &str) ->
     }
 }
 
-/// The commands one after the other.
+/// Runs the plugin's `status`, `transfer`, `events` and `zk` commands, and checks their output and error messages.
 pub(super) fn plugin_does_what_it_says(context: &CheckContext<'_>) -> Result<String> {
     let name = context.zke.name;
     let leader = context.zke.leader_pod()?;
@@ -85,7 +85,7 @@ pub(super) fn plugin_does_what_it_says(context: &CheckContext<'_>) -> Result<Str
     ))
 }
 
-/// Deletes a follower's pod and looks until the plugin shows it as away; returns that pod.
+/// Force-deletes a follower's pod, and polls until `status` shows its role as `away`. Returns the pod's name.
 fn shows_who_is_away(context: &CheckContext<'_>, leader: &str) -> Result<String> {
     let found = context.zke.pods()?;
     let pods: Vec<String> = found.iter().map(pod_name).collect();
@@ -120,12 +120,13 @@ fn shows_who_is_away(context: &CheckContext<'_>, leader: &str) -> Result<String>
     for pod in &pods {
         ensure!(drawn.contains(&format!("─ {pod} ")), "no {pod} in {drawn}");
     }
-    // The plugin sees sooner than the operator that one is away, whose status calls all ready until then.
+    // Wait for the new pod itself. The plugin notices the outage before the operator does, so `Ready` may still be stale.
     wait_replaced(context, std::slice::from_ref(&away), &uids(&found))?;
     Ok(away)
 }
 
-/// A port-forward is a proxy that connects from the pod's loopback address, as the sidecar of a mesh does.
+/// Checks that mutating admin routes return 401 through a port-forward, which connects from the pod's loopback address as a
+/// service mesh sidecar would.
 fn a_local_proxy_changes_nothing(context: &CheckContext<'_>, pod: &str) -> Result<()> {
     let port = ports::free()?;
     let mut command = context.zke.kubectl.command(&[
@@ -160,7 +161,7 @@ fn a_local_proxy_changes_nothing(context: &CheckContext<'_>, pod: &str) -> Resul
     proxy.kill()
 }
 
-/// Transfers the leadership to the server in this pod while a session is open on each server.
+/// Transfers the leadership to the pod `to`, and checks that a session on each server survives.
 fn lead_moves(context: &CheckContext<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
     let mut held = context
@@ -187,7 +188,7 @@ fn lead_moves(context: &CheckContext<'_>, to: &str) -> Result<()> {
     Ok(())
 }
 
-/// The pod that went and came again is among the events, and these are in the order of time.
+/// Checks that the plugin's `events` output is in chronological order, and includes the restart of `pod`.
 fn events_are_in_order(context: &CheckContext<'_>, pod: &str) -> Result<()> {
     let events = plugin(context, &["events", context.zke.name])?;
     let times: Vec<&str> = events

@@ -13,7 +13,7 @@ use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::zke::{Zke, node_name, pod_name, role, text_at};
 
-/// Number of addresses among which the nodes are divided. A fourth combines all but the first.
+/// Number of connect-string Services among which the nodes are divided. A fourth Service combines all but the first.
 pub(super) const ADDRESSES: usize = 3;
 
 /// A ready endpoint of one of the connect string's Services.
@@ -156,8 +156,8 @@ pub(super) fn wait_serving(context: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the Services in use once each node has one, shared with as few other nodes as possible. Servers that all run
-/// on one node must be behind all Services instead.
+/// Returns the connect-string Services in use, once each node is assigned to one and the nodes are spread over as many as
+/// possible. If all servers run on one node, they must be behind all Services instead.
 fn assigned_services(pods: &[Value], endpoints: &[Endpoint]) -> PollResult<BTreeSet<String>> {
     let servers = pods.iter().filter(|pod| role(pod) != Some("backup"));
     let mut by_node = BTreeMap::<&str, BTreeSet<String>>::new();

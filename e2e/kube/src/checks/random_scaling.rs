@@ -14,7 +14,7 @@ use crate::load::Load;
 
 const WRITERS: usize = 2;
 
-/// Number of runs, by default and with `--soak`.
+/// Number of random scaling sequences, by default and with `--soak`.
 const RUNS: u64 = 2;
 const SOAK_RUNS: u64 = 10;
 
@@ -27,7 +27,7 @@ const PATIENCE_MAX_S: usize = 25;
 /// Timeout for the ensemble to converge at the end of a run, when up to six membership changes may be pending.
 const END_LIMIT: Duration = Duration::from_secs(300);
 
-/// Each run starts and ends with three voters.
+/// Runs several seeded sequences of random scaling changes under load. Each sequence starts and ends with three voters.
 pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(context.service()?, "/scaled", WRITERS)?;
     let began = Instant::now();

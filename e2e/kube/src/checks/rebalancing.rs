@@ -17,7 +17,7 @@ use crate::zke::role;
 /// Number of clients of each of the two libraries.
 const CLIENTS: u16 = 150;
 
-/// Time within which the connections must be even.
+/// Timeout for the client connections to be spread evenly over the servers.
 const EVEN_LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) fn clients_are_spread(context: &CheckContext<'_>) -> Result<String> {
@@ -28,7 +28,7 @@ pub(super) fn clients_are_spread(context: &CheckContext<'_>) -> Result<String> {
             "voters": {"replicas": 3, "storage": {"size": "1Gi"}},
             "observers": {"replicas": 2, "zones": [{"name": zone}]},
             "rebalance": {},
-            // All clients have one address.
+            // All clients share one IP address, so disable the per-address connection limit.
             "config": {"maxClientCnxns": "0"},
         });
         super::validation::set(&mut wanted, "/spec", spec)?;
@@ -70,7 +70,7 @@ fn after_scaling(context: &CheckContext<'_>, zone: &str) -> Result<String> {
     let after = connections(context, "observer")?;
     ensure!(is_even(&after), "{after:?}: {printed}");
 
-    // A removed observer closes its lock holders too, but no session may expire.
+    // Removing an observer also disconnects its lock holders, so from here on only session expiry counts as a failure.
     let removed_ms = now_ms();
     scale(context, 3)?;
     context.wait_objects("pods", |pods| pods.len() == 6)?;
@@ -104,7 +104,7 @@ fn finish(crowd: Vec<Program>, protected_ms: std::ops::Range<u64>) -> Result<()>
     })
 }
 
-/// Waits until the connections are even and the operator has ended its run, and returns the figures.
+/// Waits until the connections are balanced and the operator has emitted its `Rebalanced` Event. Returns a summary of the counts.
 fn wait_for_operator(context: &CheckContext<'_>, wanted: &str, service: &str) -> Result<String> {
     let (before, began) = (connections(context, wanted)?, Instant::now());
     ensure!(

@@ -34,7 +34,7 @@ struct Case {
     says: [&'static str; 2],
 }
 
-/// Lets one after the other be refused.
+/// Provokes each rejection in turn, and checks that `Degraded` reports it and then clears.
 pub(super) fn refused_objects_are_reported(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     let zone = zones.keys().next().context("the nodes have no zone")?;
@@ -62,7 +62,8 @@ pub(super) fn refused_objects_are_reported(context: &CheckContext<'_>) -> Result
     ))
 }
 
-/// A full quota of pods must not hide that the new pods exceed a second quota, whichever the API server checks first.
+/// Checks that `Degraded` names an exceeded memory quota even while a pod-count quota is also full, whichever of the two the API
+/// server evaluates first.
 pub(super) fn two_quotas(context: &CheckContext<'_>) -> Result<String> {
     context.in_namespace("quotas", |context| {
         let zke = &context.zke;
@@ -91,7 +92,8 @@ pub(super) fn two_quotas(context: &CheckContext<'_>) -> Result<String> {
     })
 }
 
-/// What no cluster takes. Some refuse the StatefulSet, some only the pods.
+/// Returns the cases that are invalid on any cluster. The API server rejects the StatefulSet for some, and only the pods for
+/// others.
 fn invalid_specs() -> Vec<Case> {
     let invalid = |name, field, value, remedy| Case {
         name,
@@ -131,14 +133,14 @@ fn invalid_specs() -> Vec<Case> {
             cause: None,
             field: "/spec/listeners",
             value: json!([{ "name": "edge", "type": "ClusterIP", "annotations": { "a b": "c" } }]),
-            // The operator knows that one itself.
+            // The operator validates listener annotations itself, before the API server sees them.
             reason: "InvalidSpec",
             says: ["listener \"edge\"", "annotation"],
         },
     ]
 }
 
-/// What this namespace, or this cluster, does not take.
+/// Returns the cases that are valid but blocked by a quota, a limit range or a missing priority class.
 fn limits(zone: &str) -> Vec<Case> {
     let quota = |hard: Value| {
         Some(json!({
@@ -249,7 +251,7 @@ fn degraded(zke: &Zke<'_>) -> Result<[String; 3]> {
     }))
 }
 
-/// The ensemble that is tried: one voter, so that it is quick.
+/// Returns the manifest for this check, with a single voter for speed.
 fn ensemble() -> Value {
     json!({
         "apiVersion": "quorate.dev/v1alpha1",

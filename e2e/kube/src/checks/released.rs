@@ -19,7 +19,7 @@ use crate::{OPERATOR_NAMESPACE, repository_file};
 /// An image that no node has, and that is never pulled.
 const BROKEN_IMAGE: &str = "quorate.dev/absent:1";
 
-/// The two sides of an upgrade.
+/// The images of the release to upgrade from, and of the current checkout.
 pub(super) struct Versions {
     pub(super) old: Images,
     pub(super) new: Images,
@@ -101,7 +101,7 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
                 install(json!({ "serverImage": server, "crds.install": crd }))?;
                 for (each, before) in both.iter().zip(&before) {
                     let zke = &each.zke;
-                    // A new generation that becomes ready proves that the current operator has reconciled it.
+                    // Once the new generation is ready, the current operator must have reconciled the ensemble.
                     zke.patch(&json!({ "voters": { "replaceUnavailableAfter": after } }))?;
                     zke.wait_ready(context.progress, READY_LIMIT)?;
                     published::wait_serving(each)?;
@@ -117,7 +117,7 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
                     );
                 }
             }
-            // The released operator had tied these volumes to the StatefulSet.
+            // The released operator made the StatefulSet the owner of these claims. Deleting it must no longer delete the data.
             minimal.replacing("pods", || minimal.delete_all("statefulsets", &[]))?;
             minimal.wait_healthy(3)?;
             install(json!({ "serverImage": image_value(BROKEN_IMAGE)? }))?;
@@ -169,7 +169,7 @@ fn broken_image_stops(context: &CheckContext<'_>, both: &[CheckContext<'_>]) -> 
         OPERATOR_NAMESPACE,
         &["--selector=app.kubernetes.io/name=quorate-operator"],
     )?;
-    // Two repairs prove that the new operator has completed a reconcile of each ensemble.
+    // Have the new operator recreate a deleted budget twice, which proves that it has completed a reconcile of each ensemble.
     for each in both.iter().chain(both) {
         each.delete_all("poddisruptionbudgets", &[])?;
     }

@@ -91,7 +91,7 @@ fn roll(context: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String>
     ))
 }
 
-/// One restart, by one way or another; gives the longest time without a write.
+/// Runs one rolling restart, whose trigger depends on `round`. Returns the longest time without an acknowledged write.
 fn one(
     context: &CheckContext<'_>,
     pinned: &mut PinnedClients,

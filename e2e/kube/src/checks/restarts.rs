@@ -20,7 +20,7 @@ const ROLLED_LIMIT: Duration = Duration::from_secs(240);
 /// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-/// What a person does to have every server started again.
+/// Requests a rolling restart with the `quorate.dev/restartedAt` annotation. At most one pod may be unready at a time.
 pub(super) fn annotation_restarts_all(context: &CheckContext<'_>) -> Result<String> {
     let before = uids(&context.zke.pods()?);
     let load = Load::start(context.service()?, "/restarts", WRITERS)?;

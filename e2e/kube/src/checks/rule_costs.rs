@@ -9,7 +9,7 @@ use super::CheckContext;
 /// API group for the modified copy of the CRD.
 const GROUP: &str = "costs.quorate.dev";
 
-/// Offers the API server the kind without the lengths that the oldest Kubernetes does not see. Nothing is stored.
+/// Submits each CRD as a server-side dry run, without the `maxLength` limits that Kubernetes 1.32 ignores.
 pub(super) fn oldest_kubernetes_takes_the_rules(context: &CheckContext<'_>) -> Result<String> {
     let quantities = offer(context, "zkensembles")? + offer(context, "zktenants")?;
     Ok(format!("with {quantities} quantities of any length"))
@@ -36,7 +36,7 @@ fn offer(context: &CheckContext<'_>, plural: &str) -> Result<usize> {
     Ok(quantities)
 }
 
-/// Takes the longest length off all that may be a number or a text; how many there are.
+/// Removes `maxLength` from every int-or-string field in `schema`. Returns the number of fields changed.
 fn forget_lengths(schema: &mut Value) -> usize {
     match schema {
         Value::Object(fields) => {

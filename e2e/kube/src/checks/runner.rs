@@ -32,7 +32,7 @@ struct Run {
     outcomes: Mutex<Vec<Outcome>>,
 }
 
-/// Runs the checks where the cluster's addresses are reachable.
+/// Runs the selected checks in this process, which must be able to reach Service and pod addresses.
 ///
 /// # Errors
 /// As [`super::run`].
@@ -58,7 +58,7 @@ pub fn run_checks(
         .into_iter()
         .chain(further)
         .collect();
-    // The ensembles start concurrently.
+    // Apply all manifests before waiting, so that the ensembles start concurrently.
     for namespace in &namespaces {
         run.kubectl.ensure_namespace(namespace)?;
         run.kubectl.apply(namespace, &manifest())?;

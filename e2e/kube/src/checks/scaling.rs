@@ -25,7 +25,7 @@ const GAP_LIMIT: Duration = Duration::from_secs(5);
 /// Timeout for the pods of removed voters to be deleted.
 const GONE_LIMIT: Duration = Duration::from_secs(90);
 
-/// 3, 5, 3, 1, 3 voters on volumes that stay; 1 and 3 again on volumes that were deleted.
+/// Scales from 3 voters to 5, 3, 1 and 3 on retained volumes, and then to 1 and back to 3 after deleting the unused volumes.
 pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(context.service()?, "/scales", WRITERS)?;
     let mut said = Vec::new();

@@ -12,7 +12,7 @@ pub struct CheckSelection {
     /// Names of checks as --list prints them, or of their modules, such as `backups`.
     #[arg(value_name = "CHECK")]
     names: Vec<String>,
-    /// Namespace of the ensemble under test. With one each, several runs can share a cluster.
+    /// Namespace of the ensemble under test. Runs with different namespaces can share a cluster.
     #[arg(long, default_value = "quorate-e2e")]
     pub(super) namespace: String,
     /// Run only checks whose description contains this text, or one of several texts between `|`.
@@ -41,7 +41,7 @@ fn is_named(check: &Check, name: &str) -> bool {
 }
 
 impl CheckSelection {
-    /// The selected ones of these checks.
+    /// Returns the entries of `checks` that match this selection.
     pub(super) fn among(&self, checks: &[Check]) -> Vec<Check> {
         let is_selected = |check: &&Check| {
             let is_in_tier = match check.tier {
@@ -66,7 +66,7 @@ impl CheckSelection {
     /// Refuses a selection that matches nothing, before a cluster is started for it.
     ///
     /// # Errors
-    /// With the name that matches no check.
+    /// If a name matches no check, or no check is selected.
     pub fn validate(&self) -> Result<()> {
         let selected = self.selected();
         let remedy = "see --list, and add --long for the long checks";
@@ -85,7 +85,7 @@ impl CheckSelection {
         }
     }
 
-    /// The arguments that give another process the same choice.
+    /// Returns the command-line arguments that reproduce this selection in another process.
     pub(super) fn arguments(&self) -> Result<Vec<&str>> {
         let mut words = vec!["--namespace", &self.namespace, "--only", &self.only];
         words.extend(self.quick.then_some("--quick"));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     fn names(words: &[&str]) -> Vec<&'static str> {
-        // Through `arguments`, as for the process inside the cluster's network.
+        // Round-trip the selection through `arguments`, as happens when the program re-executes itself on a node.
         let selected = choice(&choice(words).arguments().unwrap()).selected();
         selected.iter().map(|check| check.name).collect()
     }

@@ -37,7 +37,7 @@ pub(super) fn published_address_keeps_locks(context: &CheckContext<'_>) -> Resul
             for (field, value) in [
                 ("/metadata/name", json!(context.zke.name)),
                 ("/spec/voters/storage/storageClassName", json!("zonal")),
-                // All clients have one address.
+                // All clients share one IP address, so disable the per-address connection limit.
                 ("/spec/config", json!({ "maxClientCnxns": "0" })),
             ] {
                 set(&mut manifest, field, value)?;
@@ -93,13 +93,13 @@ fn run_stages(context: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) 
     Ok(durations.join("\n      "))
 }
 
-/// Takes a node without the leader away until Kubernetes has removed its pods from the Services.
+/// Fails a node that does not run the leader, and recovers it once Kubernetes has removed its pods from the Services.
 pub(super) fn kill_node(context: &CheckContext<'_>) -> Result<()> {
     published::wait_serving(context)?;
     lose_node(context, &victim(context, false)?)
 }
 
-/// Takes `node` away until Kubernetes has removed its pods from the Services.
+/// Fails `node`, and recovers it once Kubernetes has removed its pods from the Services.
 pub(super) fn lose_node(context: &CheckContext<'_>, node: &Node) -> Result<()> {
     let outage = NodeOutage::new(context.layout, node)?;
     published::wait_endpoints(context, "endpoints on the dead node", 0, |endpoint| {
@@ -121,7 +121,7 @@ pub(super) fn drain(context: &CheckContext<'_>, node: &str) -> Result<()> {
     with_cleanup(drained, kubectl.run(&["uncordon", node])).map(drop)
 }
 
-/// The client's zone loses its observer and then its voter while no operator runs.
+/// Deletes the observer and then the voter in the client's zone while no operator runs. The connect string must keep serving.
 pub(super) fn zone_falls_back_without_the_operator(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     // The checks run on the first node.

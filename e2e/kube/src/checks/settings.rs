@@ -28,7 +28,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Maximum allowed time without an acknowledged write. No server restarts in this check.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-/// Changes two of them under load, then to a value that servers refuse, and back.
+/// Changes two runtime settings under load, then applies an invalid value, and then reverts. No server may restart.
 pub(super) fn settings_come_without_a_restart(context: &CheckContext<'_>) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let before = context.zke.instances()?;
@@ -90,7 +90,7 @@ fn apply(context: &CheckContext<'_>, config: Value) -> Result<()> {
     Ok(())
 }
 
-/// Waits until every server answers a four-letter word with this in it.
+/// Waits until every server's reply to the four-letter command `word` contains `expected`.
 fn all_answer(context: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
     for pod in context.zke.pods()? {
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
@@ -112,7 +112,7 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
     Ok(answer)
 }
 
-/// Waits until the conditions name the setting and what to write instead.
+/// Waits until `Degraded` names the invalid setting and suggests a valid value. Returns its message.
 fn refused(context: &CheckContext<'_>) -> Result<String> {
     wait_for("the refusal to be said", BROUGHT_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;

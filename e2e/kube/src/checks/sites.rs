@@ -42,7 +42,7 @@ fn on_host(
     network::on_host(check)
 }
 
-/// Runs a check whose sites have their own operators, while the one for all namespaces is stopped.
+/// Runs a check whose sites have their own operators, while the cluster-wide operator is stopped.
 fn without_shared_operator(
     context: &CheckContext<'_>,
     check: impl FnOnce() -> Result<String> + Send,
@@ -50,7 +50,7 @@ fn without_shared_operator(
     let summary = on_host(context, || {
         let kubectl = context.zke.kubectl;
         let _stopped = StoppedOperator::new(kubectl)?;
-        // The first operator that sees an ensemble keeps it.
+        // Wait for the cluster-wide operator to exit, because the first operator to see an ensemble claims it.
         eventually(context.progress, "the shared operator to stop", || {
             let pods = kubectl.get(
                 OPERATOR_NAMESPACE,

@@ -34,7 +34,7 @@ const SPEC_CHANGES: [(u8, usize, &str); 7] = [
     (3, 2, "2000"),
 ];
 
-/// Makes all wishes; `begun` is called when one has been made, `look` again and again until it is true.
+/// Applies each spec change and waits for it to converge. Calls `begun` after each apply, and `look` on every poll.
 pub(super) fn apply_all(
     context: &CheckContext<'_>,
     mut begun: impl FnMut() -> Result<()>,
@@ -63,8 +63,7 @@ pub(super) fn apply_all(
     Ok(())
 }
 
-/// Lets all wishes come true by `scenario` under a write load, goes back to the ensemble of before, and sees that
-/// nothing acknowledged is lost; the figures.
+/// Runs `scenario` under a write load, resets the ensemble, and checks that no acknowledged write is lost. Returns a summary.
 pub(super) fn under_load(
     context: &CheckContext<'_>,
     base: &str,
@@ -108,7 +107,7 @@ fn state(context: &CheckContext<'_>, pods_wanted: usize) -> Result<Convergence> 
         let members = members.and_then(Value::as_array);
         role(pod) == Some("voter") && id.is_some_and(|id| members.is_some_and(|m| m.contains(&id)))
     };
-    // Not `Ready`: after an outage of the API server, Kubernetes takes that from all pods of a node whose lease is late.
+    // Use `ContainersReady`: after an API server outage, Kubernetes clears `Ready` on all pods of a node whose Lease is late.
     let is_away = |pod: &&Value| !is_true(pod, "ContainersReady");
     let away = pods.iter().filter(votes).filter(is_away).count();
     if away > 1 {

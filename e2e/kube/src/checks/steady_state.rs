@@ -28,12 +28,12 @@ const VERBS: [&str; 5] = ["APPLY", "PATCH", "POST", "PUT", "DELETE"];
 const LONG: Duration = Duration::from_secs(125);
 const SOAK: Duration = Duration::from_secs(600);
 
-/// Counts, at the API server, what is written while nothing has to be.
+/// Checks in the API server's request metrics that nothing is written while the ensemble matches its spec.
 pub(super) fn nothing_is_written_at_rest(context: &CheckContext<'_>) -> Result<String> {
     watch(context, WATCHED)
 }
 
-/// Counts the writes over a longer period.
+/// Checks that the operator makes no API writes over several minutes.
 pub(super) fn nothing_is_written_for_minutes(context: &CheckContext<'_>) -> Result<String> {
     watch(context, if context.is_soak { SOAK } else { LONG })
 }
@@ -63,7 +63,7 @@ fn writes(context: &CheckContext<'_>) -> Result<u64> {
             let mut values = values.iter();
             values.any(|value| line.contains(&format!("{label}=\"{value}\"")))
         };
-        // The kubelets write a pod's status, and the operator its labels.
+        // Count writes to pods, such as the operator's labels, but not the kubelets' writes to the status subresource.
         let is_pod = has("resource", &["pods"]) && has("subresource", &[""]);
         (is_pod || has("resource", &KINDS)) && has("verb", &VERBS)
     });

@@ -20,7 +20,7 @@ use crate::zke::{condition, text_at, uids};
 /// Three voters, an observer and the backup pod.
 const PODS: usize = 5;
 
-/// Stopping must keep the volumes even under the policy that deletes those of removed voters.
+/// Stops and restarts the ensemble. Its volumes must be kept even with `whenScaled: Delete`.
 pub(super) fn stopped_ensemble_keeps_its_data(context: &CheckContext<'_>) -> Result<String> {
     context.in_namespace("stopped", |context| {
         let zke = &context.zke;

@@ -13,7 +13,7 @@ use super::volumes::{DEFAULT_CLASS, default_class};
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::zke::{Zke, pod_name, text_at, uids};
 
-/// A first installation on a cluster that has a class but no default, as new EKS clusters do.
+/// Simulates a cluster without a default StorageClass, such as a new EKS cluster. `Degraded` must name the field that fixes it.
 pub(super) fn missing_default_is_corrected(context: &CheckContext<'_>) -> Result<String> {
     let class = pod_name(&default_class(context.zke.kubectl)?);
     let mark_default = |is_default: bool| {
@@ -45,7 +45,8 @@ pub(super) fn missing_default_is_corrected(context: &CheckContext<'_>) -> Result
     with_cleanup(outcome, mark_default(true))
 }
 
-/// Bound volumes are kept until the spec allows their replacement. No session or write is lost.
+/// Changes the StorageClass under load. Bound volumes must be kept until `whenClassChanged` is `Delete`, and no session or write
+/// may be lost.
 pub(super) fn volumes_move_to_another_class(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         return Ok("SKIPPED: only the harness's own cluster has two known classes".to_owned());

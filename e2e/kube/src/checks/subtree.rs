@@ -94,7 +94,7 @@ fn lose_and_restore(context: &CheckContext<'_>, service: SocketAddr) -> Result<S
         ],
     )?;
     ensure!(history.contains("delete  /orders\n"), "{history}");
-    // The deletion began when another session emptied the queue.
+    // `--before-delete` must find the start of the deletion, although an earlier session deleted the queue's children.
     let undo = plugin(
         context,
         &["restore", "shop", "/orders", "--before-delete", "--dry-run"],
@@ -129,7 +129,7 @@ fn lose_and_restore(context: &CheckContext<'_>, service: SocketAddr) -> Result<S
     ))
 }
 
-/// Creates a queue, and a lock that was held once. Gives the time of the last write.
+/// Creates a large queue and a released lock below `/orders`. Returns the timestamp of the last write.
 fn fill(service: SocketAddr) -> Result<String> {
     let mut client = connect::client(service)?;
     for path in ["/orders", "/orders/queue", "/orders/lock"] {
@@ -144,7 +144,7 @@ fn fill(service: SocketAddr) -> Result<String> {
     Ok(jiff::Timestamp::from_millisecond(last.mtime)?.to_string())
 }
 
-/// Does an operation for each node of the queue.
+/// Applies `op` to each znode of the queue, in batched `multi` requests.
 fn for_all(service: SocketAddr, op: impl Fn(String) -> MultiOp) -> Result<()> {
     let mut client = connect::client(service)?;
     for first in (0..NODES).step_by(AT_ONCE) {

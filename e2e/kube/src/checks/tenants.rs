@@ -59,7 +59,8 @@ pub(super) fn life_cycle(context: &CheckContext<'_>) -> Result<String> {
         let mut client = connect::client(owner.zke.client_address()?)?;
         ensure_refused(client.get("/apps/a", false), NO_NODE)?;
         ensure!(owner.zke.instances()? == pods, "a server was restarted");
-        // A tenant whose ensemble goes at the same time must not block this namespace.
+        // Leave a tenant behind. It is deleted together with its ensemble, and its finalizer must not block the namespace's
+        // deletion.
         let left = Tenant {
             owner,
             namespace: owner.zke.namespace,
@@ -131,7 +132,7 @@ pub(super) fn crd_is_installed_late(context: &CheckContext<'_>) -> Result<String
             &["--selector=app.kubernetes.io/name=quorate-operator"],
         )
         .and_then(|()| {
-            // A new generation that becomes ready proves that the new operator reconciles.
+            // Once a new generation is ready, the restarted operator must be reconciling without the tenants' CRD.
             [json!({}), json!(null)].iter().try_for_each(|rebalance| {
                 context.zke.patch(&json!({"rebalance": rebalance}))?;
                 context.zke.wait_ready(context.progress, READY_LIMIT)

@@ -44,7 +44,7 @@ const RENEWED_LIMIT: Duration = Duration::from_secs(240);
 /// Polling interval for the certificates that the servers present.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
-/// A session stays open on each server while the certificate is replaced.
+/// Replaces the servers' certificate, and checks that no server restarts and a session on each server keeps its connection.
 pub(super) fn certificates_are_renewed(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
@@ -83,7 +83,7 @@ pub(super) fn certificates_are_renewed(context: &CheckContext<'_>) -> Result<Str
     ))
 }
 
-/// The authorities, from where clients get them.
+/// Returns the CA bundle in PEM format from `ca.crt` in the ensemble's TLS Secret.
 pub(super) fn authorities(zke: &Zke<'_>) -> Result<String> {
     zke.kubectl.run(&[
         "get",
@@ -96,7 +96,7 @@ pub(super) fn authorities(zke: &Zke<'_>) -> Result<String> {
     ])
 }
 
-/// A client that trusts these authorities and shows no certificate.
+/// Returns a TLS client configuration that trusts the CAs in `pem` and presents no client certificate.
 pub(super) fn client_trusting(pem: &str) -> Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(pem.as_bytes()) {
@@ -111,7 +111,8 @@ pub(super) fn client_trusting(pem: &str) -> Result<Arc<ClientConfig>> {
     Ok(Arc::new(config))
 }
 
-/// Writes with TLS, reads plainly, and is refused by who does not know the authority.
+/// Writes over TLS and reads over plaintext through the client Service. Checks that a client that trusts another CA cannot
+/// connect.
 fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<()> {
     let service = format!("{ENSEMBLE}-client");
     let name = format!("{service}.{}.svc", zke.namespace);
@@ -128,7 +129,7 @@ fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Resul
     let (data, _) = plain.get("/tls", false)?;
     ensure!(data.as_deref() == Some(b"over TLS".as_slice()), "{data:?}");
     plain.close()?;
-    // It knows the authority of other tests, and not this one.
+    // This configuration trusts only the test kit's CA, not the operator's.
     let stranger = tls_files::config("")?;
     match Client::connect_tls(secure, SESSION, stranger, &name) {
         Ok(_) => bail!("a client took the certificate of an authority that it does not know"),
@@ -140,7 +141,7 @@ fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Resul
     Ok(())
 }
 
-/// The certificate that a server shows where it is dialed by this name.
+/// Returns the leaf certificate that the server at `address` presents for the server name `name`.
 fn shown(address: SocketAddr, name: &str, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
     let name = ServerName::try_from(name.to_owned())?;
     let mut tls = ClientConnection::new(Arc::clone(trusted), name)?;
@@ -155,7 +156,7 @@ fn shown(address: SocketAddr, name: &str, trusted: &Arc<ClientConfig>) -> Result
     Ok(own.to_vec())
 }
 
-/// What every server shows, to clients and to other servers: the same.
+/// Checks that all servers present the same certificate on the TLS client port and the election port, and returns it.
 fn shown_by_all(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     for pod in zke.pods()? {
@@ -173,7 +174,7 @@ fn shown_by_all(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
     Ok(first)
 }
 
-/// The name of a pod in the certificate.
+/// Returns a DNS name of `pod` that the certificate covers.
 fn host(zke: &Zke<'_>, pod: &Value) -> String {
     format!("{}.{ENSEMBLE}-peers.{}.svc", pod_name(pod), zke.namespace)
 }
@@ -189,8 +190,8 @@ fn hold(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<Client>> {
     zke.pods()?.iter().map(open).collect()
 }
 
-/// Deletes the Secret and waits until every server shows the certificate of the new one; the sessions work
-/// all the time. A client here never connects again by itself.
+/// Deletes the TLS Secret, and returns the time until every server presents the reissued certificate. The `held` clients never
+/// reconnect, so their requests prove that no connection was closed.
 fn replace(
     zke: &Zke<'_>,
     trusted: &Arc<ClientConfig>,

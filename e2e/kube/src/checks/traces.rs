@@ -20,11 +20,11 @@ use crate::{connect, repository_file};
 /// Timeout for spans from all components to arrive. Spans are exported every few seconds.
 const COME_LIMIT: Duration = Duration::from_secs(60);
 
-/// Names the collector to both, and takes it away again.
+/// Configures a trace collector for the servers and the operator, and waits for spans from each of them.
 pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
     let runtime = Runtime::new()?;
-    // The checks run on this node.
+    // The collector listens on node 1, in whose network namespace the checks run.
     let here = context.layout.node(1)?.address();
     let collector = TestCollector::start_on(here.parse()?);
     let collector = runtime.block_on(collector)?;
@@ -62,7 +62,8 @@ pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// A server traces the requests of its own clients: those that write may all be on others.
+/// Sends a request to every server. A server traces only its own clients' requests, and the writers may all be connected
+/// elsewhere.
 fn ask_each(context: &CheckContext<'_>) -> Result<()> {
     for pod in context.zke.pods()? {
         let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
@@ -72,7 +73,7 @@ fn ask_each(context: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Each pod with its zone, and the operator.
+/// Returns the expected sources of spans: `POD in ZONE` for each server, and `reconcile` for the operator.
 fn wanted(context: &CheckContext<'_>) -> Result<BTreeSet<String>> {
     let object = context.zke.get()?;
     let members = object.pointer("/status/members").and_then(|m| m.as_array());
@@ -89,7 +90,7 @@ fn wanted(context: &CheckContext<'_>) -> Result<BTreeSet<String>> {
     Ok(wanted)
 }
 
-/// Who reported something: pods with their zones, and the operator.
+/// Returns the sources of `spans`: `POD in ZONE` for a server, and otherwise the span's name.
 fn reported(spans: &[Span]) -> BTreeSet<String> {
     let who = |span: &Span| {
         let of = |key: &str| span.resource.get(key);

@@ -13,7 +13,7 @@ struct Case {
     says: &'static str,
 }
 
-/// Applies each bad manifest over the running ensemble.
+/// Applies each invalid manifest over the running ensemble, and checks the API server's error message.
 pub(super) fn refused_with_a_remedy(context: &CheckContext<'_>) -> Result<String> {
     let long = "n".repeat(60);
     let cases = [
@@ -68,7 +68,7 @@ pub(super) fn refused_with_a_remedy(context: &CheckContext<'_>) -> Result<String
     ))
 }
 
-/// Sets a field, which may not be there yet, of an object that is.
+/// Inserts or replaces the field at the JSON pointer `pointer`. Its parent object must exist.
 pub(super) fn set(manifest: &mut Value, pointer: &str, value: Value) -> Result<()> {
     let (parent, key) = pointer.rsplit_once('/').context("a pointer has a slash")?;
     let parent = manifest.pointer_mut(parent).and_then(Value::as_object_mut);
@@ -78,7 +78,7 @@ pub(super) fn set(manifest: &mut Value, pointer: &str, value: Value) -> Result<(
     Ok(())
 }
 
-/// What the API server says, without the object that it repeats before it.
+/// Extracts the reason from a kubectl error, without the rejected object that precedes it.
 fn said(text: &str) -> &str {
     let line = text.lines().last().unwrap_or(text);
     let marks = [

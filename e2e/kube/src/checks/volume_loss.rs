@@ -24,7 +24,7 @@ const REPLACED_LIMIT: Duration = Duration::from_secs(120);
 /// Maximum allowed time without an acknowledged write. It covers an election after the leader receives SIGTERM.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-/// Each voter loses its volume; the one that leads then loses it as the leader.
+/// Deletes each voter's volume in turn under load. At least one voter must be the leader when it loses its volume.
 pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(context.service()?, "/disks", WRITERS)?;
     let mut said = Vec::new();
@@ -32,7 +32,7 @@ pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<
     let mut leaders = 0;
     while !left.is_empty() {
         let leader = context.zke.leader_pod()?;
-        // The leader first, as long as it was not hit yet: that is the harder loss.
+        // Prefer the current leader if it still has its original volume, because that is the harder case.
         let chosen = left.iter().position(|pod| *pod == leader).unwrap_or(0);
         let victim = left.swap_remove(chosen);
         leaders += u8::from(victim == leader);
@@ -55,12 +55,12 @@ pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<
     ))
 }
 
-/// Lets a pod lose its volume, and waits until it is one of the members again.
+/// Deletes the data volume of `pod`, and waits until its server is a voter again.
 pub(super) fn lose(context: &CheckContext<'_>, load: &Load, pod: &str) -> Result<String> {
     lose_volume(context, load, pod, "data")
 }
 
-/// The same for the volume of this name.
+/// Deletes `pod` and its claim for `volume` (`data` or `txlog`), and waits until its server is a voter again.
 pub(super) fn lose_volume(
     context: &CheckContext<'_>,
     load: &Load,
@@ -72,7 +72,7 @@ pub(super) fn lose_volume(
     let claim = format!("{volume}-{pod}");
     let before = [uid(context, "pvc", &claim)?, uid(context, "pod", pod)?];
     let began = Instant::now();
-    // The claim goes when its pod does.
+    // Delete the pod too, because a claim is not removed while a pod uses it.
     for words in [["pvc", &claim], ["pod", pod]] {
         let words = [
             &["delete", "--namespace", namespace, "--wait=false"],
@@ -114,7 +114,7 @@ fn uid(context: &CheckContext<'_>, kind: &str, name: &str) -> Result<String> {
         .to_owned())
 }
 
-/// The one that came back has the vote that it had, and there is no other.
+/// Checks that every server's config still has exactly the voters 1, 2 and 3.
 fn same_members(context: &CheckContext<'_>) -> Result<()> {
     for pod in context.zke.pods()? {
         let status = admin::status(connect::pod(&pod, ADMIN_PORT)?)?;

@@ -39,10 +39,10 @@ const GROWN_LIMIT: Duration = Duration::from_secs(300);
 /// Maximum allowed time without an acknowledged write. Volume expansion should not affect writes.
 const GAP_LIMIT: Duration = Duration::from_secs(2);
 
-/// From 1Gi to 2Gi.
+/// Expands the volumes from 1Gi to 2Gi under load, and checks that a request to shrink them is reported and not applied.
 pub(super) fn volumes_grow(context: &CheckContext<'_>) -> Result<String> {
     let kubectl = context.zke.kubectl;
-    // What a run that failed has left is larger already.
+    // A failed run may have left volumes that are already expanded.
     kubectl.run(&["delete", "namespace", NAMESPACE, "--ignore-not-found"])?;
     kubectl.ensure_namespace(NAMESPACE)?;
     make_class(kubectl, CLASS)?;
@@ -141,7 +141,7 @@ pub(super) fn make_class(kubectl: &Kubectl, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Asks for volumes of this size.
+/// Applies the test manifest with volumes of `size`.
 fn apply(context: &CheckContext<'_>, size: &str) -> Result<()> {
     let mut wanted = manifest();
     set(&mut wanted, "/spec/voters/storage/size", json!(size))?;
@@ -151,7 +151,7 @@ fn apply(context: &CheckContext<'_>, size: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the operator says why it cannot, and looks that it did not try.
+/// Waits until `Degraded` reports `VolumesCannotGrow`, and checks that the operator has not resized any claim.
 fn refused(context: &CheckContext<'_>) -> Result<()> {
     let message = wait_for("a refusal", REFUSED_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;
@@ -176,7 +176,7 @@ fn refused(context: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all volumes have the size, and gives how many were seen on their way at a time.
+/// Waits until all three volumes have 2Gi. Returns the largest number of volumes that were seen resizing at once.
 fn grown(context: &CheckContext<'_>) -> Result<usize> {
     let mut most = 0;
     wait_for("three larger volumes", GROWN_LIMIT, || {
@@ -191,7 +191,7 @@ fn grown(context: &CheckContext<'_>) -> Result<usize> {
     Ok(most)
 }
 
-/// What each claim asks for and has.
+/// Maps the name of each claim to its requested and its actual size.
 fn claims(context: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String)>> {
     let list = context
         .zke
@@ -210,7 +210,7 @@ fn claims(context: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String
     Ok(items.into_iter().flatten().map(read).collect())
 }
 
-/// The uid of the StatefulSet of the voters, and the size of the volumes that it makes.
+/// Returns the UID of the voters' StatefulSet, and the size in its volume claim template.
 fn voter_set(context: &CheckContext<'_>) -> Result<(String, String)> {
     let name = format!("{}-voter", context.zke.name);
     let found = context
@@ -227,7 +227,7 @@ fn voter_set(context: &CheckContext<'_>) -> Result<(String, String)> {
     Ok((text("/metadata/uid")?, size))
 }
 
-/// Whether every pod belongs to this StatefulSet.
+/// Checks that every pod is owned by the StatefulSet with the UID `set`.
 fn adopted(context: &CheckContext<'_>, set: &str) -> Result<()> {
     for pod in context.zke.pods()? {
         let owner = pod.pointer("/metadata/ownerReferences/0/uid");

@@ -45,7 +45,8 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
     let pod = pods.iter().find(on_node).map(pod_name);
     let pod = pod.context("a voter on the node")?;
     let id: u64 = pod.rsplit_once('-').context("an ordinal")?.1.parse()?;
-    // Through the Service, all writers may be on the lost voter and wait for their own timeout.
+    // Write directly to a surviving voter. Through the Service, all writers could be on the lost voter and stall until they time
+    // out.
     let survivor = pods
         .iter()
         .find(|pod| !on_node(pod))
@@ -86,7 +87,7 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-/// Waits until these vote.
+/// Waits until `status.membership.voters` equals the server ids in `wanted`.
 fn members(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
     wait_for("the members to change", REPLACED_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;
@@ -97,7 +98,7 @@ fn members(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
     })
 }
 
-/// The status says what to do, and another voter may be lost.
+/// Checks that `Degraded` reports `VoterReplaced`, and that the disruption budget allows the eviction of another voter.
 fn says_so(context: &CheckContext<'_>) -> Result<()> {
     let object = context.zke.get()?;
     let shown = |kind: &str, field: &str| {

@@ -23,7 +23,7 @@ const EVERYTHING_GOLDEN: &str = "e2e/monitoring/golden/everything.yaml";
 /// Renders the chart as a release `quorate` in the namespace `quorate-system`.
 ///
 /// # Errors
-/// When Helm refuses; the text says why.
+/// If `helm template` fails. The error includes its output.
 pub fn render(helm: &Path, arguments: &[&str]) -> Result<String> {
     shell::run(
         Command::new(helm)
@@ -34,10 +34,10 @@ pub fn render(helm: &Path, arguments: &[&str]) -> Result<String> {
     )
 }
 
-/// Lets Helm look for mistakes.
+/// Runs `helm lint --strict` on the chart.
 ///
 /// # Errors
-/// When it finds some.
+/// If Helm reports a warning or an error.
 pub fn lint(helm: &Path, arguments: &[&str]) -> Result<String> {
     shell::run(
         Command::new(helm)
@@ -47,10 +47,10 @@ pub fn lint(helm: &Path, arguments: &[&str]) -> Result<String> {
     )
 }
 
-/// The renders that are committed: path and text.
+/// Renders the generated files that are committed to the repository. Returns the path and the contents of each.
 ///
 /// # Errors
-/// When Helm refuses.
+/// If Helm cannot render the chart.
 pub fn committed(helm: &Path) -> Result<[(&'static str, String); 3]> {
     let everything = file(EVERYTHING).display().to_string();
     Ok([
@@ -63,7 +63,7 @@ pub fn committed(helm: &Path) -> Result<[(&'static str, String); 3]> {
     ])
 }
 
-/// The rules as a file: what is in the `PrometheusRule`.
+/// Renders the chart's `PrometheusRule`, and returns its spec as a plain Prometheus rule file.
 fn rules(helm: &Path) -> Result<String> {
     let only = ["--show-only", "templates/prometheusrule.yaml"];
     let switched_on = ["--set", "monitoring.rules.enabled=true"];
@@ -85,7 +85,7 @@ fn rules(helm: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// A render without the bodies that are files of their own: of the CRD, the rules and the dashboards.
+/// Strips the bodies of the CRDs, rules and dashboards from a rendered chart, because they are committed as separate files.
 fn heads(render: &str) -> String {
     let objects = render.split_inclusive("\n---\n").map(|object| {
         let elsewhere = [

@@ -11,13 +11,13 @@ pub const DIRECTORY: &str = "charts/quorate-operator/dashboards";
 /// Reads a dashboard by the name of its file.
 ///
 /// # Errors
-/// When it cannot be read or is no JSON.
+/// If the file cannot be read or is not valid JSON.
 pub fn read(name: &str) -> Result<Value> {
     let json = text(format!("{DIRECTORY}/{name}"))?;
     serde_json::from_str(&json).with_context(|| name.to_owned())
 }
 
-/// The panels, also those in rows.
+/// Returns all panels of `dashboard`, including the panels nested in rows.
 pub fn panels(dashboard: &Value) -> Vec<&Value> {
     let outer = dashboard.get("panels").and_then(Value::as_array);
     outer
@@ -30,8 +30,8 @@ pub fn panels(dashboard: &Value) -> Vec<&Value> {
         .collect()
 }
 
-/// Every query with the title of its panel, and those that list the values of a variable, each as Grafana
-/// would send it: with times in the places of its own variables.
+/// Returns the queries of all panels and template variables, each with the panel's title or the variable's name. Grafana's
+/// `$__rate_interval` and `$__range` are replaced by fixed durations.
 pub fn queries(dashboard: &Value) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for panel in panels(dashboard) {

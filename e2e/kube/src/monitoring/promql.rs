@@ -29,7 +29,7 @@ const GROUPING: [&str; 6] = [
     "without",
 ];
 
-/// The names of the metrics in a query that Prometheus can parse.
+/// Returns the metric names in `query`, which must be valid PromQL.
 pub fn metrics(query: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut rest = query;
@@ -64,7 +64,7 @@ pub fn metrics(query: &str) -> BTreeSet<String> {
     found
 }
 
-/// Whether what comes before this is an aggregation with its labels first, as in `sum by (pod) (up)`.
+/// Returns true if `behind`, the text after an identifier, starts with a grouping clause, as after `sum` in `sum by (pod) (up)`.
 fn aggregates(behind: &str) -> bool {
     let behind = behind.trim_start();
     ["by", "without"].iter().any(|word| {

@@ -15,7 +15,7 @@ pub(crate) struct Owner<'a> {
 }
 
 impl<'a> Owner<'a> {
-    /// Remembers the StatefulSet as it is before the migration.
+    /// Records the old StatefulSet's spec before the migration changes it.
     pub(crate) fn of(kubectl: &'a Kubectl, namespace: &'a str, origin: Origin) -> Result<Self> {
         let set = kubectl.get(namespace, &["statefulset", origin.set()])?;
         Ok(Self {
@@ -41,8 +41,8 @@ impl<'a> Owner<'a> {
         self.kubectl.run(&words).map(drop)
     }
 
-    /// Reverts the number of replicas. pravega's operator also replaces the annotations of the client Service, and leaves
-    /// its selector.
+    /// Restores the old StatefulSet's replica count. For the Pravega layout, also clears the client Service's annotations but not
+    /// its selector, as Pravega's operator does.
     pub(crate) fn reverts(&self) -> Result<()> {
         self.patch(
             "statefulset",

@@ -50,7 +50,7 @@ pub(super) const SETTINGS: [&str; 17] = [
 pub(super) const BEFORE_JAVA: &str = "cp /tls/$HOSTNAME.pem /data/pod.pem\n\
     first='-Dsun.net.inetaddr.ttl=5 -Dsun.net.inetaddr.negative.ttl=0'\n";
 
-/// The specs of the Services by their names. Only one has the client port.
+/// Returns the name and the spec of each Service of the Stackable layout. Only one Service exposes the client port.
 pub(super) fn services() -> Vec<(String, Value)> {
     let port = |name: &str, port: u16| json!({"name": name, "port": port});
     let for_peers = [port("zk-leader", 2888), port("zk-election", 3888)];
@@ -69,7 +69,7 @@ pub(super) fn services() -> Vec<(String, Value)> {
     ]
 }
 
-/// The names by which clients know the Service. Those of the tests use its address.
+/// Returns the client Service's DNS name and IP address, for use in a certificate. The test clients connect by IP address.
 pub(crate) fn service_names(kubectl: &Kubectl, namespace: &str) -> Result<Vec<String>> {
     let name = ORIGIN.service();
     let address = connect::service(kubectl, namespace, name, ORIGIN.client_port())?;
@@ -102,7 +102,7 @@ pub(super) fn create_certificates(kubectl: &Kubectl, namespace: &str) -> Result<
     Ok(authority)
 }
 
-/// The Secret `name` for the new servers, with these names.
+/// Returns a Secret `name` for the new servers, with a certificate for the host names in `names`.
 pub(crate) fn secret(authority: &Authority, name: &str, names: Vec<String>) -> Value {
     authority.secret(name, names, Duration::ZERO, LIFETIME)
 }
@@ -129,7 +129,7 @@ pub(super) fn arrange(set: &mut Value) -> Result<()> {
     Ok(())
 }
 
-/// Does `work`, and meanwhile labels each old pod that appears, as the driver of the listener's volumes does.
+/// Runs `work` while a thread labels each new pod of the old ensemble, as Stackable's listener volume driver does.
 pub(crate) fn with_listener<T>(
     kubectl: &Kubectl,
     namespace: &str,

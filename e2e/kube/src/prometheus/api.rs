@@ -10,12 +10,12 @@ use url::form_urlencoded;
 /// Timeout for one response.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Fetches a page.
+/// Sends a GET request for `path`, and returns the response body.
 pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
     plain_http::send(address, &format!("GET {path}"), LIMIT)?.ok()
 }
 
-/// Sends an expression, to be evaluated now.
+/// Sends `expression` as an instant query, and returns the JSON response.
 pub(super) fn query(address: SocketAddr, expression: &str) -> Result<String> {
     let body = form_urlencoded::Serializer::new(String::new())
         .append_pair("query", expression)

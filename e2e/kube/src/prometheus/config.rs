@@ -35,7 +35,7 @@ struct Selector {
     label: String,
 }
 
-/// The file that [`write`] writes.
+/// Returns the path of the generated Prometheus configuration in `directory`.
 pub(super) fn file(directory: &Path) -> PathBuf {
     directory.join("prometheus.yaml")
 }
@@ -58,7 +58,7 @@ pub(super) fn write(directory: &Path, scale: TimeScale) -> Result<Vec<Job>> {
         let interval = config.pointer_mut(pointer).context(pointer)?;
         scale_duration(interval, |shipped| scale.interval(shipped))?;
     }
-    // JSON is YAML.
+    // Write the files as JSON, which Prometheus accepts because it is a subset of YAML.
     let rules = scaled_rules(scale).context(monitoring::RULES)?;
     fs::write(scaled, serde_json::to_vec_pretty(&rules)?)?;
     fs::write(file(directory), serde_json::to_vec_pretty(&config)?)?;

@@ -25,7 +25,7 @@ pub(crate) struct Alert {
 }
 
 impl Alert {
-    /// Whether it fires, and not only waits for its time.
+    /// Returns true if the alert is firing, and false if it is still pending.
     pub(crate) fn fires(&self) -> bool {
         self.state == "firing"
     }
@@ -54,7 +54,7 @@ struct Series {
     value: (f64, String),
 }
 
-/// Reads what an instant query gave.
+/// Parses the response to an instant query.
 pub(super) fn samples(json: &str) -> Result<Vec<Sample>> {
     let sample = |labels, value: &str| {
         let value = value
@@ -71,7 +71,7 @@ pub(super) fn samples(json: &str) -> Result<Vec<Sample>> {
     }
 }
 
-/// Reads the list of alerts.
+/// Parses the response of `/api/v1/alerts`.
 pub(super) fn alerts(json: &str) -> Result<Vec<Alert>> {
     Ok(read::<Alerts>(json)?.alerts)
 }

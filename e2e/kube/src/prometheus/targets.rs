@@ -29,7 +29,7 @@ pub(super) struct Discovery {
 }
 
 impl Discovery {
-    /// Writes the targets once, and goes on in a thread of its own.
+    /// Writes the target files once, and starts a thread that keeps them up to date.
     pub(super) fn start(kubectl: Kubectl, jobs: Vec<Job>) -> Result<Self> {
         let mut written = vec![Value::Null; jobs.len()];
         look(&kubectl, &jobs, &mut written)?;
@@ -37,7 +37,7 @@ impl Discovery {
         let reported = Arc::clone(&stop);
         let looks = std::thread::spawn(move || {
             while pause(&reported) {
-                // The API server may be away, as it may be for the discovery of Kubernetes: what is known stays.
+                // Keep the last known targets while the API server is unavailable, as Kubernetes service discovery does.
                 if let Err(error) = look(&kubectl, &jobs, &mut written) {
                     eprintln!("targets of Prometheus stay as they are: {error:#}");
                 }
@@ -59,7 +59,7 @@ impl Drop for Discovery {
     }
 }
 
-/// Waits for the next look; false when there is to be none.
+/// Sleeps until the next poll is due. Returns false if `stop` is set.
 fn pause(stop: &AtomicBool) -> bool {
     let mut waited = Duration::ZERO;
     while waited < LOOK_PAUSE && !stop.load(Ordering::Relaxed) {
@@ -81,7 +81,7 @@ fn look(kubectl: &Kubectl, jobs: &[Job], written: &mut [Value]) -> Result<()> {
             .collect();
         let targets = Value::Array(targets);
         if targets != *written {
-            // In one step, so that Prometheus never reads half of it.
+            // Replace the file atomically, so that Prometheus never reads a partial file.
             let partial = job.file.with_extension("partial");
             fs::write(&partial, serde_json::to_vec(&targets)?)?;
             fs::rename(&partial, &job.file)?;

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 /// Lower bound of a scaled `for` duration. Elections and container restarts do not get faster, and must not fire alerts.
 const WAIT_MIN: Duration = Duration::from_secs(30);
 
-/// Comparisons with a bare number of seconds that must keep its proportion to the rule's window or `for` duration.
+/// Thresholds in the rules that are plain numbers of seconds, and must be scaled with the rule's window or `for` duration.
 const THRESHOLDS: [(&str, u64); 2] = [
     ("member:zk_member_lag_seconds:placed > ", 240),
     ("(zke_looked_at_seconds) > ", 300),

@@ -31,15 +31,17 @@ const NODE_BYTES: u32 = 100_000;
 /// More znodes than fit into the memory limit.
 const NODES_MAX: u32 = 1_400;
 
-/// The usable space of a volume at first, and after it is enlarged. The memory capacity lies between their capacities.
+/// The usable space of a volume before and after its expansion. The disk fills before the memory at the first size, and the
+/// memory before the disk at the second.
 const SMALL_BYTES: u64 = 128 << 20;
 const LARGE_BYTES: u64 = 512 << 20;
 
-/// Time in which the client fills the volumes. The prediction begins after a quarter of it, and a scrape and an
+/// Time in which the client fills the volumes. The alert's forecast begins after a quarter of this time, and a scrape and a rule
 /// evaluation can take 30 s each.
 const FILL_TIME: Duration = Duration::from_secs(100);
 
-/// The alert precedes the first refusal, and each remedy of the runbook works on the full ensemble.
+/// Checks that `ZkCapacityLow` fires before the first write is refused, and that each remedy in the runbook works on a full
+/// ensemble.
 pub(in crate::checks) fn ensemble_fills(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("this check replaces volumes, so it needs the harness's own cluster");
@@ -73,7 +75,7 @@ fn fill_and_resolve(context: &CheckContext<'_>) -> Result<String> {
 
     follow_runbook(context, "storage")?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
-    // The harness's provisioner only records the new size.
+    // The harness's provisioner only records a volume's new size, so provide the space by deleting the ballast files.
     disks.iter().try_for_each(SmallDisk::free)?;
     wait_writable(context)?;
     let in_memory = on_disk + 1 + fill(context, |_| Ok(()))?;
@@ -185,7 +187,7 @@ fn fill(
     bail!("none of {NODES_MAX} znodes was refused")
 }
 
-/// Creates one znode. Returns false if it is refused.
+/// Creates one znode. Returns false if the server refuses the write for lack of capacity.
 fn try_create(client: &mut Client) -> Result<bool> {
     let data = vec![1; NODE_BYTES as usize];
     match client.create(

@@ -33,7 +33,7 @@ const LEFT: Duration = Duration::from_secs(5 * 3600);
 /// Lifetime of the renewed certificate.
 const RENEWED: Duration = Duration::from_secs(100 * 3600);
 
-/// Both severities fire after their `for` duration, and end when the servers have the renewed one.
+/// Checks that the warning and the critical alert fire after their `for` duration, and resolve once the certificate is renewed.
 pub(in crate::checks) fn certificate_expires(context: &CheckContext<'_>) -> Result<String> {
     let context = &CheckContext {
         zke: Zke {
@@ -90,7 +90,7 @@ pub(in crate::checks) fn certificate_expires(context: &CheckContext<'_>) -> Resu
     ))
 }
 
-/// The Secret with a certificate of this authority that is so old and lives so long.
+/// Returns a Secret with a certificate signed by `authority` that was issued `lived` ago and expires in `left`.
 fn secret(authority: &Authority, namespace: &str, lived: Duration, left: Duration) -> Value {
     let names = [
         format!("*.{ENSEMBLE}-peers.{namespace}.svc.cluster.local"),

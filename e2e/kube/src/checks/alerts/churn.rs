@@ -23,7 +23,7 @@ const WINDOW: Duration = Duration::from_secs(15 * 60);
 /// Number of writes between two leader kills.
 const BETWEEN: usize = 200;
 
-/// The alert fires after the third or fourth, and ends when the kills have left the window.
+/// Checks that `ZkElectionChurn` fires after four leader kills, and resolves once the kills have left the rule's window.
 pub(in crate::checks) fn leaders_die(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");

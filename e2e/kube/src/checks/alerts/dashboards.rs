@@ -50,8 +50,8 @@ impl Query {
     }
 }
 
-/// Restarts the voters, kills the leader, has a spec and connections refused, and adds a tenant and two sites. Each query
-/// must return a number at some time.
+/// Checks that every query returns a number at least once while the ensemble goes through a rolling restart, an invalid spec, a
+/// leader kill and refused connections, and while a tenant and two sites are added.
 pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
@@ -106,8 +106,8 @@ pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Res
     ))
 }
 
-/// Applies a change with restarts paused and with a backup, then as it is. An operator that is not paused waits too
-/// briefly for a scrape.
+/// Applies `wanted` with restarts paused and a backup added, polls the queries, and then applies `wanted` unmodified. Without the
+/// pause, `zke_waiting` would be set too briefly to be scraped.
 fn paused_with_a_backup(
     watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
@@ -131,8 +131,8 @@ fn paused_with_a_backup(
     })
 }
 
-/// Creates a tenant and two sites, adds the standby's site queries to `open`, and polls until all are answered, for
-/// at most [`SEEN_LIMIT`].
+/// Creates a tenant and two sites, adds the standby's site queries to the unanswered queries in `open`, and polls until all
+/// return data, for at most [`SEEN_LIMIT`].
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     tenants::with_quota(watch.context, || {
         sites::standby::with_small_standby(watch.context, |standby| {
@@ -145,7 +145,8 @@ fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Res
     })
 }
 
-/// Returns all queries, for the ensemble `zke`.
+/// Returns the dashboard queries, the recording rules and the queries written for Apache ZooKeeper, with the variables set for
+/// `zke`.
 fn queries(zke: &Zke<'_>) -> Result<Vec<Query>> {
     let mut all = Vec::new();
     for name in monitoring::names(dashboards::DIRECTORY)? {
@@ -188,7 +189,7 @@ fn reported(open: &[Query]) -> String {
     lines.join("\n")
 }
 
-/// Looks at the queries until the ensemble is as wished.
+/// Polls the unanswered queries until the ensemble is ready for its current generation.
 fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     look_until(watch, open, WORK_LIMIT, |_| {
         let object = watch.context.zke.get()?;
@@ -198,14 +199,14 @@ fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     })
 }
 
-/// Whether the operator refuses what is asked for.
+/// Returns true if the ensemble's `Degraded` condition is true.
 fn degraded(context: &CheckContext<'_>) -> Result<bool> {
     let object = context.zke.get()?;
     let degraded = condition(&object, "Degraded").and_then(|c| c.get("status"));
     Ok(degraded == Some(&json!("True")))
 }
 
-/// Polls the unanswered queries until `is_done`, which is given those that remain.
+/// Polls the unanswered queries in `open` until `is_done` returns true for the remaining queries.
 fn look_until(
     watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
@@ -223,7 +224,7 @@ fn look_until(
     })
 }
 
-/// Asks each query, and leaves those that were not answered. After a failure the others are not asked, and stay.
+/// Runs each query in `open`, and removes the queries that return a number. Stops at the first error, and keeps the rest.
 fn look(ask: impl Fn(&str) -> Result<Vec<Sample>>, open: &mut Vec<Query>) -> Result<()> {
     let mut failure = None;
     open.retain(|query| {
@@ -241,7 +242,7 @@ fn look(ask: impl Fn(&str) -> Result<Vec<Sample>>, open: &mut Vec<Query>) -> Res
     failure.map_or(Ok(()), Err)
 }
 
-/// Opens more connections than a server lets an address have: some of them are refused, the others read.
+/// Opens more connections than `maxClientCnxns` allows. Checks that some are refused, and that the accepted connections can read.
 fn crowd(address: SocketAddr) -> Result<()> {
     let opened: Vec<_> = (0..CROWD)
         .filter_map(|_| Client::connect(address, SESSION).ok())

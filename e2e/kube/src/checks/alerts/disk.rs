@@ -20,7 +20,8 @@ const LEFT_PER_MILLE: u64 = 25;
 /// The `for` duration of the critical `ZkDiskWillFill` alert.
 const FULL_FOR: Duration = Duration::from_secs(60);
 
-/// The critical alert names the pod, and ends when there is room again. `ZkCapacityLow` fires too, for that pod only.
+/// Checks that the critical `ZkDiskWillFill` alert names the pod, and resolves when space is freed. `ZkCapacityLow` must fire
+/// too, for the same pod only.
 pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("the volumes of a cluster of somebody else stay as they are");
@@ -53,7 +54,7 @@ pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String
     small.free()?;
     let ended = watch.ends(&full, emptied, Duration::ZERO)?;
     watch.nothing_but(&["ZkDiskWillFill", "ZkCapacityLow"])?;
-    // Unlike `fired_within`, this also counts pending alerts.
+    // Query `ALERTS` directly, so that even a pending `ZkCapacityLow` alert for another pod fails the check.
     let of_others =
         format!(r#"count_over_time(ALERTS{{alertname="ZkCapacityLow", pod!="{victim}"}}[1h])"#);
     let others = watch.prometheus.query(&of_others)?;
@@ -62,7 +63,7 @@ pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String
         "other pods lack capacity too: {others:?}"
     );
     drop(small);
-    // What was under the small file system is old by now, and must not come back.
+    // The data that the tmpfs was hiding is stale by now, so delete the volume instead of reusing it.
     volume_loss::lose(context, &load, &victim)?;
     let writes = nothing_lost(context, load)?;
     Ok(format!(

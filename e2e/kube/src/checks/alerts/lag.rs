@@ -38,7 +38,7 @@ const ALONG: [&str; 4] = [
     "ZkObserverZoneEmpty",
 ];
 
-/// Each is named with its pod and zone, and the alerts end when the lines are good again.
+/// Checks that the lag alerts name the pod and zone of each throttled member, and resolve when the throttling ends.
 pub(in crate::checks) fn networks_are_slow(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         bail!("the network of a cluster of somebody else stays as it is");
@@ -87,7 +87,7 @@ fn chosen(context: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<
     Ok(pod_name(found.context("no such pod")?))
 }
 
-/// Limits the link to a pod until the result is dropped.
+/// Throttles the network link to the pod `name` until the returned guard is dropped.
 pub(in crate::checks) fn slow(context: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
     let pod = pod(context, name)?;
     let word = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str);
@@ -98,7 +98,7 @@ pub(in crate::checks) fn slow(context: &CheckContext<'_>, name: &str) -> Result<
     )
 }
 
-/// The warning about the member in this pod.
+/// Returns the expected warning `alert`, with the member, pod and zone labels of the pod `name`.
 fn about(watch: &AlertMonitor<'_>, alert: &'static str, name: &str) -> Result<ExpectedAlert> {
     let members = watch.prometheus.query(&format!(
         "zke_member_info{} and on (pod) zke_member_info{{pod=\"{name}\"}}",

@@ -18,7 +18,7 @@ use crate::zke::{pod_name, role};
 /// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
-/// Minimum duration of the work, which is longer than the `for` duration of the alerts that it could fire.
+/// Minimum duration of the maintenance. It exceeds the `for` duration of every alert that maintenance could trigger.
 const WORK_TIME: Duration = Duration::from_secs(30 * 60);
 
 /// Timeout for a rolling restart or a scaling operation.
@@ -33,7 +33,7 @@ const BEFORE: (u8, usize) = (3, 3);
 /// The numbers of voters and observers that the test cycles through, at least once.
 const SIZES: [(u8, usize); 4] = [(5, 3), (5, 6), (3, 6), BEFORE];
 
-/// None of the alerts fires.
+/// Repeatedly scales and restarts the ensemble and transfers the leadership, and checks that no alert fires.
 pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     size(context, &zones, BEFORE, 0)?;
@@ -67,7 +67,7 @@ pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Re
     ))
 }
 
-/// Asks for so many servers, and for a restart of all of them by a change of their template.
+/// Scales to the given numbers of voters and observers, and changes their pod templates to trigger a rolling restart.
 fn size(
     context: &CheckContext<'_>,
     zones: &Zones,
@@ -83,7 +83,7 @@ fn size(
     context.zke.wait_ready(context.progress, DONE_LIMIT)
 }
 
-/// Transfers the leadership to each voter in turn, by the plugin; how many times.
+/// Transfers the leadership to each voter in turn with the kubectl plugin. Returns the number of transfers.
 fn transfer_leadership(context: &CheckContext<'_>) -> Result<usize> {
     let pods = context.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));

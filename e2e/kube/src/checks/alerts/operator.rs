@@ -15,7 +15,7 @@ const WRITERS: usize = 1;
 /// The `for` duration of `ZkeOperatorAbsent`.
 const ABSENT_FOR: Duration = Duration::from_secs(600);
 
-/// The alert fires after its `for` duration, and ends when operators are back; the ensemble serves on.
+/// Checks that `ZkeOperatorAbsent` fires after its `for` duration, and resolves when the operator returns. No write may be lost.
 pub(in crate::checks) fn operators_are_gone(context: &CheckContext<'_>) -> Result<String> {
     let watch = AlertMonitor::start(context)?;
     let load = Load::start(context.service()?, "/no-operator", WRITERS)?;

@@ -49,7 +49,8 @@ struct Case<'a> {
     load: Load,
 }
 
-/// Writes go on, the condition and the alert say so, and the backup catches up.
+/// Checks that writes continue while the object store fails, that `BackupHealthy` and `ZkBackupFailing` report the failure, and
+/// that the backup catches up afterwards.
 pub(in crate::checks) fn stores_fail(context: &CheckContext<'_>) -> Result<String> {
     let mut cases = concurrently(FAULTS, |(name, fault)| Case::start(context, name, fault))?;
     let watch = AlertMonitor::start(context)?;
@@ -147,7 +148,8 @@ impl<'a> Case<'a> {
         Ok(format!("{:?}: {said}", self.fault))
     }
 
-    /// A restore has all writes, also those of the time without a store.
+    /// Restores the backup, and checks that it has all acknowledged writes, including those made while the object store was
+    /// failing.
     fn has_caught_up(self, context: &CheckContext<'_>) -> Result<String> {
         let (zke, written) = (&self.zke, self.load.finish()?);
         ensure!(!written.is_empty(), "nothing was written");

@@ -36,7 +36,7 @@ impl Drop for IsolatedNode {
     }
 }
 
-/// The alerts about the voter and about the observer fire, and end when the zone is back.
+/// Checks that `ZkQuorumAtRisk` and `ZkObserverZoneEmpty` fire while the leader's zone is partitioned, and resolve afterwards.
 pub(in crate::checks) fn zone_is_cut(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let wanted = with_observers(&zones(context)?, 3)?;
@@ -73,8 +73,8 @@ pub(in crate::checks) fn zone_is_cut(context: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-/// Kubernetes evicts the voter in an outage of more than five minutes. Its volume belongs to no zone, so it may have
-/// come back in another one, which would make an alert fire in later checks.
+/// Recreates the pod `voter`, so that each zone has a voter again. Kubernetes evicts the pod after five minutes of a node outage.
+/// Its volume is not zonal, so it may have moved to another zone, which would fire an alert in later checks.
 fn spread_again(context: &CheckContext<'_>, voter: &str) -> Result<()> {
     let zke = &context.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;

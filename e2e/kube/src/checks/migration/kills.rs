@@ -30,7 +30,7 @@ pub(super) struct Kill {
     leader: Option<String>,
 }
 
-/// Does `work`, and at each new state of the migration kills the operators, or every third time the leader.
+/// Runs `work`, and at each step of the migration kills the operators or, every third time, the leader. Returns the kills.
 pub(super) fn during(
     context: &CheckContext<'_>,
     work: impl FnOnce() -> Result<()>,
@@ -73,12 +73,12 @@ pub(super) fn during(
     })
 }
 
-/// Kills this leader, or else the operators.
+/// Kills the pod `leader`, or all operator pods if `leader` is `None`.
 fn kill(context: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
     let kubectl = context.zke.kubectl;
     let began = Instant::now();
     if let Some(pod) = leader {
-        // Not by force, which would let two servers of one id run at once.
+        // Avoid a force deletion, which could let two servers with the same id run at once.
         let options = ["--grace-period=1", "--wait=false", "--ignore-not-found"];
         let words = ["delete", "pod", pod, "--namespace", context.zke.namespace];
         kubectl.run(&[&words[..], &options].concat())?;
@@ -91,10 +91,10 @@ fn kill(context: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
     })
 }
 
-/// Describes the pauses, and fails for one that is too long.
+/// Fails if a pause between acknowledged writes is too long. Returns a summary of the pauses.
 ///
-/// A leader is killed while a vote moves. That leaves one voter of three, so its pause lasts until Kubernetes has
-/// restarted its pod, and is only reported.
+/// A leader killed during a membership change leaves one voter of three. The resulting pause lasts until Kubernetes has restarted
+/// the pod, so it is reported but has no limit.
 pub(super) fn judge(pauses: &[Range<Instant>], kills: &[Kill]) -> Result<String> {
     let mut longest = Duration::ZERO;
     let mut after_leaders = Vec::new();

@@ -16,7 +16,8 @@ use crate::checks::{CheckContext, READY_LIMIT, manifest};
 use crate::connect;
 use crate::zke::{condition, is_true, node_name, pod_name, text_at};
 
-/// The voter must return on another node, with all data, while its own node is still away.
+/// Fails the node of a voter with a zonal volume, and runs the commands in the `Degraded` message. The voter must return on
+/// another node with all data while the failed node is still down.
 pub(in crate::checks) fn replaces_a_zonal_volume(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let summary = context.in_namespace("advice", |context| {
@@ -44,7 +45,8 @@ pub(in crate::checks) fn replaces_a_zonal_volume(context: &CheckContext<'_>) -> 
             "--for=condition=Ready=Unknown",
             "--timeout=2m",
         ])?;
-        // Kubernetes would evict the pod after five minutes. As then, no kubelet confirms the deletion.
+        // Simulate the eviction that Kubernetes would start after five minutes. The dead node's kubelet never confirms the
+        // deletion.
         zke.run(&["delete", "pod", &pod, "--grace-period=1", "--wait=false"])?;
         context.wait_condition("Ready", "False")?;
         let commands = follow_advice(context)?;

@@ -122,7 +122,7 @@ impl<'a> ApacheEnsemble<'a> {
                 process: None,
                 directory: tempfile::tempdir()?,
             };
-            // A run that was killed may have left the namespace.
+            // An interrupted run may have left this machine's network namespace behind.
             network::detach(&machine.node)?;
             network::attach(layout, &machine.node)?;
             let resolver = format!("nameserver {}\n", layout.addresses().host);
@@ -187,7 +187,7 @@ impl<'a> ApacheEnsemble<'a> {
         }
     }
 
-    /// Stops the server `id`, and starts it with `settings` as soon as another one leads.
+    /// Stops the server `id`, waits until another server leads, and restarts the stopped server with `settings`.
     pub(super) fn restart(&mut self, id: u8, settings: Settings) -> Result<()> {
         self.progress
             .say(format!("restarting Apache's server {id} with {settings:?}"));

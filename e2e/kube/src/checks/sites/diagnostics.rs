@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::site::{ENSEMBLE, Site};
 use crate::OPERATOR_NAMESPACE;
 
-/// A node that is still down must not block the report.
+/// A kubectl timeout, so that a node that is still down cannot block the failure report.
 const TIMEOUT: &str = "--request-timeout=10s";
 
 /// Makes kubectl print one line for each condition.
@@ -78,7 +78,7 @@ fn save_logs(site: &Site<'_>, directory: &Path) -> Result<()> {
                 .run(&[words, &["--namespace", namespace, TIMEOUT]].concat())
         };
         for pod in run(&["get", "pods", "--output=name"])?.lines() {
-            // This fails unless the container has restarted.
+            // `logs --previous` fails unless the container has restarted.
             if let Ok(previous) = run(&["logs", pod, "--previous"]) {
                 save(&format!("{pod}-previous"), Ok(previous))?;
             }

@@ -29,17 +29,17 @@ const STATIC: Settings = Settings {
     lists_client_ports: true,
 };
 
-/// A blocked port holds the votes back at first.
+/// Migrates Apache servers that have `reconfigEnabled`. A blocked election port must delay the move until it is opened.
 pub(in crate::checks) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
     run(context, DYNAMIC)
 }
 
-/// A server that stays static keeps following the leader, and ignores its reconfigurations.
+/// Migrates Apache servers without `reconfigEnabled`. Such a server keeps following the leader, but ignores reconfigurations.
 pub(in crate::checks) fn static_members(context: &CheckContext<'_>) -> Result<String> {
     run(context, STATIC)
 }
 
-/// The servers have their client port only in `clientPort`.
+/// Migrates Apache servers without `reconfigEnabled` whose `server.N` lines lack the client port.
 pub(in crate::checks) fn static_members_without_ports(
     context: &CheckContext<'_>,
 ) -> Result<String> {
@@ -102,7 +102,8 @@ fn move_in_and_back(
     clients.finish(&[site], &apache.addresses())
 }
 
-/// Sets the role Voter while a follower's election port is blocked, which the condition must name.
+/// Sets the site's role to `Voter` while an Apache follower's election port is blocked. `VotesMovable` must name the port, and no
+/// vote may move.
 fn block_and_open_a_port(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result<()> {
     site.wait_condition(MOVABLE, "True", None, &[])?;
     let follower = apache.find("follower")?;
@@ -113,8 +114,8 @@ fn block_and_open_a_port(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result
     check_no_vote_moves(site, apache)
 }
 
-/// Follows the condition's guidance, server by server, with two mistakes: the role is Voter from the start, and the last
-/// server is at first restarted without `reconfigEnabled`.
+/// Enables reconfiguration on one Apache server after another, as `VotesMovable` advises. Makes two deliberate mistakes: the
+/// site's role is `Voter` from the start, and the last server is first restarted without `reconfigEnabled`.
 fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> {
     let progress = site.context().progress;
     site.wait_condition(MOVABLE, "False", Some("StaticMembers"), &[])?;
@@ -135,7 +136,8 @@ fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> 
         ..last.settings
     };
     apache.restart(id, mistaken)?;
-    // Only a reconfiguration reveals the mistake. The version that a new leader assigns has the counter 0.
+    // Only a reconfiguration reveals a server without `reconfigEnabled`. It is recognized by a config version with a nonzero zxid
+    // counter, because a new leader assigns the counter 0.
     eventually(progress, "a reconfiguration that changes nothing", || {
         for report in site.reports()? {
             let version = report.config.version;
@@ -148,7 +150,7 @@ fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> 
     })?;
     site.wait_voters(&apache.ids())?;
     check_no_vote_moves(site, apache)?;
-    // If its lines differ from the leader's, a static server restarts its election endlessly, and is out of sync.
+    // A static server whose `server.N` lines differ from the leader's restarts its election endlessly, so the reason may differ.
     let reason = mistaken.lists_client_ports.then_some("StaticMembers");
     site.wait_condition(MOVABLE, "False", reason, &[&host])?;
     apache.restart(id, advised)?;

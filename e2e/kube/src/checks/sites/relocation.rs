@@ -65,8 +65,8 @@ fn relocate(old: &Site<'_>, new: &Site<'_>) -> Result<String> {
     clients.finish(&[new], &[])
 }
 
-/// Adds `spec.site`, and waits for the rolling restart that mounts its Secret. Returns the manifest as a backup of the
-/// cluster might have it: with a permission to found an ensemble, which is valid only for the present object.
+/// Adds `spec.site`, and waits for the rolling restart that mounts its Secret. Returns the manifest as a cluster backup might
+/// store it: with the `quorate.dev/found` annotation, which lets only the object with this UID start a new ensemble.
 fn become_site(old: &Site<'_>) -> Result<Value> {
     let context = old.context();
     let before = uids(&context.zke.pods()?);
@@ -84,7 +84,7 @@ fn become_site(old: &Site<'_>) -> Result<Value> {
     Ok(manifest)
 }
 
-/// Deletes the old object with its volumes, and has the new site remove its record.
+/// Deletes the old site's `ZkEnsemble` and volumes, and removes the site from the new site's list through `removedSites`.
 fn remove(old: &Site<'_>, new: &Site<'_>) -> Result<()> {
     backups::delete(&old.context().zke)?;
     new.change(&json!({ "removedSites": [old.name] }))?;

@@ -19,7 +19,7 @@ use crate::zke::uid;
 /// Timeout for a watch to deliver the present state of its pod.
 const WATCH_LIMIT: Duration = Duration::from_secs(30);
 
-/// Time for which a poll waits for news of a pod. It also limits the rate of status queries.
+/// Time for which a poll waits for a pod's watch event. It also limits the rate of status queries.
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
 /// Watches the voters of all sites.
@@ -71,7 +71,8 @@ impl RestartMonitor {
         })?
     }
 
-    /// The voters are queried one after the other, so only two polls in a row prove that outages overlap.
+    /// Polls all voters, and fails if two were down in both this poll and the previous poll. The voters are queried sequentially,
+    /// so a single poll cannot prove that outages overlap.
     fn poll(&mut self, down_before: &mut Vec<String>) -> Result<()> {
         self.0.iter_mut().try_for_each(Voter::poll)?;
         let down = self.names(|voter| voter.is_down);

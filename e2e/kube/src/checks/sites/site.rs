@@ -131,7 +131,8 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// Returns the site's manifest. In a satellite cluster, `site.host` advertises the names of the shared domain.
+    /// Returns the site's manifest. If the site has its own cluster, `site.host` advertises names in the domain that the clusters
+    /// share.
     pub(super) fn manifest(&self, role: &str, seeds: &[String]) -> Result<Value> {
         let mut manifest = self.plain_manifest();
         let site = json!({
@@ -168,7 +169,7 @@ impl<'a> Site<'a> {
         self.change(&json!({ "role": role }))
     }
 
-    /// Waits until the site reports that it has no ensemble, and then lets it start one.
+    /// Waits until the site reports `NotJoined`, and then starts a new ensemble in it with `kubectl quorate site found`.
     pub(super) fn found(&self) -> Result<()> {
         self.wait_condition("Ready", "False", Some("NotJoined"), &[])?;
         plugin(&self.context(), &["site", "found", ENSEMBLE, "--yes"])?;
@@ -183,7 +184,7 @@ impl<'a> Site<'a> {
         ready.with_context(|| format!("site {}", self.name))
     }
 
-    /// Returns the message of a condition, if that is current and has this status and reason.
+    /// Returns the message of the condition `kind`. Fails unless it is for the current generation and has `status` and `reason`.
     pub(super) fn condition(
         &self,
         kind: &str,
@@ -276,7 +277,7 @@ impl<'a> Site<'a> {
         reports.try_for_each(|report| check_serves_with(report, voters))
     }
 
-    /// Waits until [`Site::check_voters`] holds.
+    /// Waits until each of the site's servers serves under a config with exactly these `voters`.
     pub(super) fn wait_voters(&self, voters: &[u8]) -> Result<()> {
         let what = format!("the voters {voters:?} in site {}", self.name);
         eventually(self.cluster.progress, &what, || self.check_voters(voters))

@@ -27,7 +27,7 @@ const PROMOTE: [&str; 5] = ["site", "promote", ENSEMBLE, "--yes", "--timeout-s=1
 /// A znode that the old primary creates after the promotion.
 const DIVERGED: &str = "/diverged";
 
-/// The votes move to the standby and back. No session or write may be lost.
+/// Moves the votes to the standby and back. No session or write may be lost.
 pub(in crate::checks) fn switchover(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         let clients = start_clients(east.address, west)?;
@@ -40,11 +40,11 @@ pub(in crate::checks) fn switchover(context: &CheckContext<'_>) -> Result<String
     })
 }
 
-/// The primary's node fails. When it returns, its servers are a quorum of their old config, but must not use it: every
-/// write that they acknowledge from then on must be in the new history.
+/// Fails the primary's node and promotes the standby. The returning servers form a quorum of their old config, but must not use
+/// it: every write that they acknowledge afterwards must be in the promoted site's history.
 pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
-        // Readiness must not hide a server that briefly serves its old history.
+        // Route to unready pods too, so that readiness cannot hide a server that briefly serves its old history.
         let east_pods = east.address_of_all_pods()?;
         let mut clients = start_clients(east_pods, west)?;
         let replicated = replicated_writes(&clients, east_pods, west)?;
@@ -65,8 +65,8 @@ pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<S
     })
 }
 
-/// Follows the manual with a delay between the sites: a drill, a promotion while the primary serves but is cut off, the
-/// decision about the primary's writes, and a switchover back. Only exported writes may be lost.
+/// Follows the disaster recovery guide with network latency between the sites: a drill, a forced promotion while the primary is
+/// partitioned, `accept-loss` on the old primary, and a switchover back. Only writes that `export-diff` lists may be lost.
 pub(in crate::checks) fn drill_failover_failback(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         let _delays = [
@@ -120,7 +120,7 @@ fn switch_over(from: &Site<'_>, to: &Site<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Runs a drill in the standby. It must have the writes so far, and leave the servers of both sites as they are.
+/// Runs a recovery drill on the standby `west`. It must recover all writes so far, and must not disturb any server.
 fn drill(east: &Site<'_>, west: &Site<'_>) -> Result<String> {
     let state = || -> Result<Vec<_>> {
         let of = |site: &Site<'_>| {
@@ -216,8 +216,8 @@ fn replicated_writes(
     Ok(writes)
 }
 
-/// Allows the loss of those writes `at_risk` that were `exported`, and returns their number. Fails if one had been
-/// `replicated`.
+/// Exempts the writes that are both `at_risk` and `exported` from the final check, and returns their number. Fails if one of them
+/// was `replicated` to the standby.
 fn allow_loss(
     clients: &mut Workload,
     mut at_risk: BTreeMap<String, Vec<u8>>,
@@ -258,7 +258,8 @@ fn promote(
     clients.wait_writes(&[west.address])
 }
 
-/// Waits until each server of the old primary either follows the promoted site or refuses it. Returns whether any refuses.
+/// Waits until each server of the old primary either follows the promoted site or reports a conflicting history. Returns true if
+/// any reports a conflict.
 fn wait_decided(east: &Site<'_>, west: &Site<'_>) -> Result<bool> {
     eventually(
         east.context().progress,
@@ -282,8 +283,8 @@ fn wait_decided(east: &Site<'_>, west: &Site<'_>) -> Result<bool> {
     )
 }
 
-/// Exports and gives up the writes that only the old primary has, if there are any. Then waits until it follows without
-/// votes, and reports that it is fenced. Returns the paths in the export.
+/// Exports and discards any writes that only the old primary `east` has. Then waits until `east` follows without votes and
+/// reports that it is fenced. Returns the exported paths.
 fn rejoin(east: &Site<'_>, west: &Site<'_>) -> Result<BTreeSet<String>> {
     let (context, mut exported) = (east.context(), BTreeSet::new());
     if wait_decided(east, west)? {

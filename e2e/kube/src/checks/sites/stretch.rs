@@ -136,7 +136,7 @@ fn stretch(sites: &[&Site<'_>]) -> Result<String> {
     clients.wait_all()?;
 
     let mut gap = Duration::ZERO;
-    // The leader's site is first.
+    // Go in reverse order, so that the leader's site is partitioned first.
     for site in sites.iter().rev() {
         gap = gap.max(cut_off(site, sites, &clients)?);
     }
@@ -226,7 +226,7 @@ fn check_plugin_shows(sites: &[&Site<'_>]) -> Result<()> {
     Ok(())
 }
 
-/// Cuts `site` off from the others until they have noticed it, and returns their longest gap between writes.
+/// Partitions `site` until the other sites report it as unreachable. Returns the longest write gap in the other sites.
 fn cut_off(site: &Site<'_>, sites: &[&Site<'_>], clients: &Workload) -> Result<Duration> {
     let progress = site.context().progress;
     progress.say(format!("cutting off site {}", site.name));

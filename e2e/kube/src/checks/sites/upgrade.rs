@@ -33,7 +33,7 @@ const FOLDER: &str = "orders";
 
 const LIFETIME: Duration = Duration::from_hours(24 * 365);
 
-/// The two sites, and what must hold between the steps.
+/// The primary and standby sites, with the clients and tenants that must keep working after each upgrade step.
 struct Sites<'a> {
     primary: &'a Site<'a>,
     standby: &'a Site<'a>,
@@ -117,7 +117,8 @@ impl<'a> Sites<'a> {
         install::upgrade_images(kubectl, &versions.new.operator, new)?;
         self.check("the upgrade", [new, new])?;
 
-        // An earlier operator needs the client addresses in the member lines, which return with an earlier server.
+        // Roll back the servers first. The older operator needs client addresses in the `server.N` lines, which the older server
+        // restores.
         install::upgrade_images(kubectl, &versions.new.operator, old)?;
         self.check("the old servers", [old, new])?;
         install::roll_back(kubectl, revision)?;
@@ -168,7 +169,7 @@ impl<'a> Sites<'a> {
         check().with_context(|| format!("with {step}"))
     }
 
-    /// Checks that each server has the primary's voters, and serves and confines the tenants over TLS.
+    /// Checks that each server's config has the primary's voters, and that it enforces the tenants' ACLs and quotas over TLS.
     fn check_servers(&self, site: &Site<'_>) -> Result<()> {
         let trusted = client_trusting(&self.authority.pem)?;
         for (pod, mut address, admin) in site.context().pods()? {

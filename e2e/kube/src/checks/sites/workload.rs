@@ -1,4 +1,4 @@
-//! The clients of a check of sites: one writer for each address, and clients that compete for a lock.
+//! The client workload of the multi-site checks: one writer for each address, and clients that compete for a lock.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,11 +13,11 @@ use crate::connect;
 use crate::load::Load;
 use crate::lock_clients::LockClients;
 
-/// Number of writes and of turns of the lock that show progress. With the delay between sites, each takes a few seconds.
+/// Numbers of writes and of lock acquisitions that count as progress. With latency between the sites, each takes a few seconds.
 const WRITES: usize = 20;
 const TURNS: u64 = 3;
 
-/// Timeout for that progress. It exceeds the session timeout, for which a lost client may block the lock.
+/// Timeout for the clients to make progress. It exceeds the session timeout, during which a lost client may block the lock.
 const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 
 /// The running clients.
@@ -25,7 +25,7 @@ const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 pub(super) struct Workload {
     writers: BTreeMap<SocketAddr, Load>,
     lock: Option<LockClients>,
-    /// Turns of the lock by clients that have been stopped.
+    /// Number of lock acquisitions by clients that have already been stopped.
     turns: u64,
     /// Acknowledged writes that a forced promotion may have discarded.
     at_risk: BTreeMap<String, Vec<u8>>,
@@ -62,7 +62,7 @@ impl Workload {
             .with_context(|| format!("no writer uses {address}"))
     }
 
-    /// Waits for more acknowledged writes through each of `addresses`, and for more turns of the lock.
+    /// Waits for more acknowledged writes through each of `addresses`, and for more lock acquisitions.
     pub(super) fn wait_writes(&self, addresses: &[SocketAddr]) -> Result<()> {
         for address in addresses {
             let written = self.writer(*address)?.wait_more(WRITES, PROGRESS_LIMIT);
@@ -83,7 +83,7 @@ impl Workload {
         Ok(self.writer(address)?.longest_gap_since(from))
     }
 
-    /// Exempts `writes` from the final check.
+    /// Exempts `writes` from the final check that all acknowledged writes exist.
     pub(super) fn allow_loss_of(&mut self, writes: BTreeMap<String, Vec<u8>>) {
         self.at_risk.extend(writes);
     }

@@ -127,7 +127,7 @@ fn create_collection(node: &solr::Node, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `other` cannot change any znode at or below `path`, and returns their number.
+/// Checks that `other` cannot change any znode at or below `path`. Returns the number of znodes tried.
 fn try_to_change(other: &mut Client, owner: &mut Client, path: &str) -> Result<usize> {
     let attempts = [
         other.set(path, b"changed").map(drop),
@@ -149,7 +149,7 @@ fn try_to_change(other: &mut Client, owner: &mut Client, path: &str) -> Result<u
     })
 }
 
-/// Lowers the tenant's quota to the number of its znodes, and checks that the next one is refused.
+/// Lowers the tenant's quota to its current number of znodes, and checks that creating another znode is refused.
 fn fill_quota(tenant: &Tenant<'_>) -> Result<()> {
     let object = tenant.patch(&json!({"quota": {"nodes": 9_999}}))?;
     let nodes = object

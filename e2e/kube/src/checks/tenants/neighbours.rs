@@ -11,7 +11,7 @@ use super::tenant::{Binding, Tenant, ensure_refused};
 use crate::checks::CheckContext;
 use crate::connect;
 
-/// The first Secrets of the tenants `digest` and `sasl`. Each tenant has the private znode `/NAME/data`.
+/// The initial Secrets of the tenants `digest` and `sasl`. Each tenant has the private znode `/NAME/data`.
 pub(in crate::checks) struct Neighbours {
     digest: Binding,
     sasl: Binding,

@@ -31,7 +31,8 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         tenant.apply(json!({"root": root, "login": {"type": kind}}))?;
         tenant.client()?.create_private(&format!("{root}/data"))?;
     }
-    // This application is in the middle of a rotation, and only the servers know its password.
+    // Keep the old Secret to simulate an application in the middle of a password rotation. Only the servers still know that
+    // password.
     let previous = digest.secret()?;
     digest.patch(&json!({"login": {"passwordGeneration": 1}}))?;
     let published = [digest.secret()?, sasl.secret()?];
