@@ -59,7 +59,8 @@ impl Zab {
         server.map_or(0, |server| self.side_of(&server.disk.config))
     }
 
-    /// Iterates over the servers that `id` can reach, except those that have yielded to the other side of a fork.
+    /// Iterates over the servers that `id` can reach, except those that have stopped serving in favor of another branch
+    /// of a forked history.
     pub(super) fn peers(&self, id: u8) -> impl Iterator<Item = &Server> {
         let servers = self.servers.iter();
         servers
@@ -67,16 +68,16 @@ impl Zab {
             .map(|(_, peer)| peer)
     }
 
-    /// Whether the server `id` accepts a newer config from `peer`. A peer on another side of a fork must be serving to be
-    /// trusted.
+    /// Whether the server `id` accepts a newer config from `peer`. A peer on another branch of a forked history is trusted
+    /// only while it is serving.
     pub(super) fn may_adopt(&self, id: u8, peer: &Server) -> bool {
         let own = &self.servers[&id];
         let fences = own.kind == Kind::Quorate && peer.leader.is_some() && !own.has_removed(peer);
         !own.has_yielded() && (fences || self.side(id) == self.side_of(&peer.disk.config))
     }
 
-    /// Compares the server `id` with reachable servers on other sides of a fork, which may make it yield or wait. Returns
-    /// whether it may take part in Zab.
+    /// Compares the server `id` with reachable servers on other branches of a forked history. It may then have to stop
+    /// serving in their favor (yield), or wait for them. Returns whether it may take part in Zab.
     pub(super) fn admit(&mut self, id: u8) -> bool {
         let (own, side) = (&self.servers[&id], self.side(id));
         let side_of = |peer: &Server| self.side_of(&peer.disk.config);
@@ -104,7 +105,8 @@ impl Zab {
         }
     }
 
-    /// Whether the server `id` is on another side of a fork than `leader`, and has transactions that `leader` lacks.
+    /// Whether the server `id` is on another branch of a forked history than `leader`, and has transactions that
+    /// `leader` lacks.
     pub(super) fn conflicts_with(&self, id: u8, leader: u8) -> bool {
         let [own, of_leader] = [id, leader].map(|id| &self.servers[&id].disk);
         self.servers[&id].kind == Kind::Quorate
