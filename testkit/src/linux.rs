@@ -48,7 +48,7 @@ mod calls {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     thread::sleep(QUEUE_POLL_INTERVAL);
                 }
-                // This error reports a verdict for a packet that is gone: the kernel drops the queued packets of a downed
+                // The packet that we accepted is no longer queued: the kernel drops the queued packets of a downed
                 // interface.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
