@@ -167,7 +167,7 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
 }
 
 /// Resets the shared ensemble to the default manifest, and waits until it is ready.
-fn as_before(context: &CheckContext<'_>) -> Result<()> {
+fn reset_ensemble(context: &CheckContext<'_>) -> Result<()> {
     context.apply_ready(&manifest())
 }
 

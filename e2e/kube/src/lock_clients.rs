@@ -122,7 +122,7 @@ async fn work(client: &Client, number: usize, shared: &Shared) -> Result<()> {
     let mut answered = Instant::now();
     while !shared.stop.load(Ordering::Relaxed) {
         tokio::time::sleep(PAUSE).await;
-        match look(client, number, &mut round, shared).await {
+        match lock_step(client, number, &mut round, shared).await {
             Ok(()) => answered = Instant::now(),
             Err(error) => ensure!(
                 client.state().is_alive(),
@@ -137,7 +137,7 @@ async fn work(client: &Client, number: usize, shared: &Shared) -> Result<()> {
 
 /// Runs one step of the lock recipe: enqueues a znode, or briefly holds the lock if this client is first in the queue. Only the
 /// znode of the current `round` counts, because a deletion of an earlier znode may still be in flight.
-async fn look(
+async fn lock_step(
     client: &Client,
     number: usize,
     round: &mut u64,

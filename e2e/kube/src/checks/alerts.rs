@@ -34,7 +34,7 @@ use quorate_testkit::peers::wait_for;
 use serde_json::Value;
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::{CheckContext, READY_LIMIT};
 use crate::OPERATOR_NAMESPACE;
 use crate::load::Load;
@@ -51,7 +51,7 @@ const REACTION_TIME: Duration = Duration::from_secs(60);
 const SAMPLING_DELAY: Duration = Duration::from_secs(60);
 
 /// Polling interval for Prometheus.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_PAUSE: Duration = Duration::from_secs(1);
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -73,7 +73,7 @@ struct ExpectedAlert {
 
 impl ExpectedAlert {
     /// Returns an expected alert without labels to match, for alerts that concern the whole cluster.
-    fn of_all(name: &'static str, severity: &'static str) -> Self {
+    fn cluster_wide(name: &'static str, severity: &'static str) -> Self {
         Self {
             name,
             severity,
@@ -124,7 +124,7 @@ impl<'a> AlertMonitor<'a> {
             if all && !leads.map_err(text)?.is_empty() {
                 return Ok(());
             }
-            std::thread::sleep(LOOK_PAUSE);
+            std::thread::sleep(POLL_PAUSE);
             Err(format!("{seen:?} so far"))
         })?;
         Ok(watch)
@@ -162,14 +162,9 @@ impl<'a> AlertMonitor<'a> {
         self.until(expected, from, wait, true)
     }
 
-    /// Waits until the alert resolves, allowing for the rule's range window `looks_back`. Returns the time since `from`.
-    fn ends(
-        &self,
-        expected: &ExpectedAlert,
-        from: Instant,
-        looks_back: Duration,
-    ) -> Result<Duration> {
-        self.until(expected, from, looks_back, false)
+    /// Waits until the alert resolves, allowing for the rule's range window `window`. Returns the time since `from`.
+    fn ends(&self, expected: &ExpectedAlert, from: Instant, window: Duration) -> Result<Duration> {
+        self.until(expected, from, window, false)
     }
 
     fn until(
@@ -194,8 +189,8 @@ impl<'a> AlertMonitor<'a> {
             if found == fires {
                 return Ok(());
             }
-            std::thread::sleep(LOOK_PAUSE);
-            Err(format!("there are {}", shown(&alerts)))
+            std::thread::sleep(POLL_PAUSE);
+            Err(format!("there are {}", format_alerts(&alerts)))
         })?;
         let took = from.elapsed();
         let done = format!("{what}: after {:.0} s", took.as_secs_f32());
@@ -204,12 +199,12 @@ impl<'a> AlertMonitor<'a> {
     }
 
     /// Checks that no alerts other than `names` have fired in the ensemble's namespace since monitoring began.
-    fn nothing_but(&self, names: &[&str]) -> Result<()> {
+    fn check_fired_only(&self, names: &[&str]) -> Result<()> {
         self.only(self.context.zke.namespace, names)
     }
 
     /// Checks that no alert has fired for the ensemble or the operator since monitoring began.
-    fn nothing_at_all(&self) -> Result<()> {
+    fn check_none_fired(&self) -> Result<()> {
         let namespaces = format!("|{OPERATOR_NAMESPACE}|{}", self.context.zke.namespace);
         self.only(&namespaces, &[])
     }
@@ -231,7 +226,7 @@ impl<'a> AlertMonitor<'a> {
 }
 
 /// Formats the states and labels of `alerts` on one line.
-fn shown(alerts: &[Alert]) -> String {
+fn format_alerts(alerts: &[Alert]) -> String {
     let one = |alert: &Alert| {
         let labels: Vec<String> = alert
             .labels
@@ -245,11 +240,11 @@ fn shown(alerts: &[Alert]) -> String {
 }
 
 /// Waits until the ensemble is ready, stops `load`, and checks that every pod has all acknowledged writes.
-fn nothing_lost(context: &CheckContext<'_>, load: Load) -> Result<String> {
+fn check_no_write_lost(context: &CheckContext<'_>, load: Load) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there, digest {digest}",
         acknowledged.len()

@@ -17,7 +17,7 @@ use crate::OPERATOR_NAMESPACE;
 const PAUSE_MAX_MS: usize = 6000;
 
 /// Minimum number of injections of each fault for the check to be meaningful.
-const DEALT_MIN: u64 = 3;
+const INJECTIONS_MIN: u64 = 3;
 
 /// Kills and restarts the API server during each spec change.
 pub(super) fn api_server_is_restarted(context: &CheckContext<'_>) -> Result<String> {
@@ -45,7 +45,7 @@ pub(super) fn api_server_returns_errors(context: &CheckContext<'_>) -> Result<St
     })?;
     let dealt = bad.dealt().to_string();
     ensure!(
-        bad.dealt().rarest() >= DEALT_MIN,
+        bad.dealt().rarest() >= INJECTIONS_MIN,
         "too few faults to have been a test: {dealt}"
     );
     drop(bad);

@@ -9,7 +9,7 @@ use quorate_testkit::peers::tree::{self, Tree};
 use quorate_testkit::peers::{admin, wait_for};
 use serde_json::{Value, json};
 
-use super::broken_pods::{ExpectedCondition, wait_said};
+use super::broken_pods::{ExpectedCondition, wait_reported};
 use super::drill::run_drill;
 use super::plugin::plugin;
 use super::validation::set;
@@ -23,7 +23,7 @@ use crate::zke::{Zke, condition, role, uids};
 pub(super) const UPLOADED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Timeout for a condition to report wrong credentials, from the start of the container that uses them.
-const SAID_LIMIT: Duration = Duration::from_secs(15);
+const REPORTED_LIMIT: Duration = Duration::from_secs(15);
 
 /// Timeout for a missing pod to start running.
 const RUNS_LIMIT: Duration = Duration::from_secs(60);
@@ -89,13 +89,13 @@ pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<
         .kubectl
         .apply(context.zke.namespace, &backed_up)?;
     let backup = format!("{}-backup-0", context.zke.name);
-    let began = runs(context, &backup, "/status/containerStatuses")?;
+    let began = wait_started(context, &backup, "/status/containerStatuses")?;
     let said = ExpectedCondition {
         kind: "BackupHealthy",
         reason: "BackupFailed",
         words: &["s3://backups/wrong"],
     };
-    let of_backup = wait_said(&context.zke, &said, SAID_LIMIT, began)?;
+    let of_backup = wait_reported(&context.zke, &said, REPORTED_LIMIT, began)?;
     let object = context.zke.get()?;
     let degraded = condition(&object, "Degraded").and_then(|c| c.get("status"));
     ensure!(
@@ -107,7 +107,7 @@ pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<
         before.is_subset(&after),
         "a voter was restarted for a backup"
     );
-    super::as_before(context)?;
+    super::reset_ensemble(context)?;
 
     let restored = Zke {
         name: "wrong",
@@ -115,13 +115,13 @@ pub(super) fn wrong_credentials_are_named(context: &CheckContext<'_>) -> Result<
     };
     begin(&restored, 1, &place)?;
     let first = format!("{}-voter-0", restored.name);
-    let began = runs(context, &first, "/status/initContainerStatuses")?;
+    let began = wait_started(context, &first, "/status/initContainerStatuses")?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "RestoreFailed",
         words: &["wrong-voter-0", "container restore"],
     };
-    let of_restore = wait_said(&restored, &said, SAID_LIMIT, began);
+    let of_restore = wait_reported(&restored, &said, REPORTED_LIMIT, began);
     delete(&restored)?;
     Ok(format!("{of_backup}\n      {}", of_restore?))
 }
@@ -146,7 +146,7 @@ fn in_bucket(context: &CheckContext<'_>, folder: &str, credentials: &Value) -> R
 
 /// Waits until all containers in the status list at the JSON pointer `containers` have started. Returns the time at which that
 /// was seen.
-fn runs(context: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
+fn wait_started(context: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
     wait_for(&format!("the containers of {pod}"), RUNS_LIMIT, || {
         let found = context
             .zke

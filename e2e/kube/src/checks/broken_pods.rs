@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::data_recovery::lose;
 use super::validation::set;
-use super::{CheckContext, READY_LIMIT, as_before, manifest};
+use super::{CheckContext, READY_LIMIT, manifest, reset_ensemble};
 use crate::zke::{Zke, condition, pod_name, uid, uids};
 
 /// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
-const SAID_LIMIT: Duration = Duration::from_secs(90);
+const REPORTED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Timeout for a healthy pod to terminate and be replaced.
 const REPLACED_LIMIT: Duration = Duration::from_secs(120);
@@ -71,9 +71,9 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
         context.zke.kubectl.apply(context.zke.namespace, &broken)?;
         let applied = Instant::now();
         let began = new_pod_exists(context, &before)?;
-        let left = SAID_LIMIT.saturating_sub(applied.elapsed());
-        reported.push(wait_said(&context.zke, &said, left, began)?);
-        as_before(context)?;
+        let left = REPORTED_LIMIT.saturating_sub(applied.elapsed());
+        reported.push(wait_reported(&context.zke, &said, left, began)?);
+        reset_ensemble(context)?;
     }
     reported.push(a_secret_is_missing(context)?);
     reported.push(two_voters_share_a_zone(context)?);
@@ -83,7 +83,7 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
 /// Waits for a pod whose UID is not in `before`, and returns the time. Reporting delays are measured from then, because the
 /// operator first waits until a restart is safe.
 fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
-    wait_for("a new pod", SAID_LIMIT, || {
+    wait_for("a new pod", REPORTED_LIMIT, || {
         let pods = context.zke.pods().map_err(|error| error.to_string())?;
         let is_new = !uids(&pods).is_subset(before);
         is_new.then(Instant::now).ok_or("the same pods".to_owned())
@@ -96,23 +96,27 @@ pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String
     let probe = "/spec/template/spec/containers/0/readinessProbe/httpGet/path";
     let nowhere = json!([{ "op": "replace", "path": probe, "value": "/nowhere" }]);
     let back = json!([{ "op": "replace", "path": probe, "value": "/readyz" }]);
-    let victim = break_one(context, &nowhere)?;
-    wait_for("a voter that serves and is not ready", SAID_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
-        let members = object.pointer("/status/members").and_then(Value::as_array);
-        let mut members = members.into_iter().flatten();
-        let serves = members.any(|member| {
-            member.get("pod") == Some(&json!(victim))
-                && member.get("state") == Some(&json!("Serving"))
-        });
-        let ready = condition(&object, "Ready").and_then(|c| c.get("status"));
-        let found = serves && ready == Some(&json!("False"));
-        found.then_some(()).ok_or_else(|| format!("{ready:?}"))
-    })?;
+    let victim = break_follower(context, &nowhere)?;
+    wait_for(
+        "a voter that serves and is not ready",
+        REPORTED_LIMIT,
+        || {
+            let object = context.zke.get().map_err(|error| error.to_string())?;
+            let members = object.pointer("/status/members").and_then(Value::as_array);
+            let mut members = members.into_iter().flatten();
+            let serves = members.any(|member| {
+                member.get("pod") == Some(&json!(victim))
+                    && member.get("state") == Some(&json!("Serving"))
+            });
+            let ready = condition(&object, "Ready").and_then(|c| c.get("status"));
+            let found = serves && ready == Some(&json!("False"));
+            found.then_some(()).ok_or_else(|| format!("{ready:?}"))
+        },
+    )?;
     patch_set(context, &back)?;
     let began = Instant::now();
-    as_before(context)?;
-    same_but_one(context, &before)?;
+    reset_ensemble(context)?;
+    check_one_pod_replaced(context, &before)?;
     Ok(format!(
         "{victim} was restarted alone, well after {}",
         seconds(began)
@@ -138,16 +142,16 @@ pub(super) fn container_before_the_server(context: &CheckContext<'_>) -> Result<
     let first = "/spec/template/spec/containers/0";
     let add = json!([{ "op": "add", "path": first, "value": beside }]);
     let began = Instant::now();
-    let victim = break_one(context, &add)?;
+    let victim = break_follower(context, &add)?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerCrashing",
         words: &["container beside"],
     };
-    let reported = wait_said(&context.zke, &said, SAID_LIMIT * 2, began)?;
+    let reported = wait_reported(&context.zke, &said, REPORTED_LIMIT * 2, began)?;
     patch_set(context, &json!([{ "op": "remove", "path": first }]))?;
-    as_before(context)?;
-    same_but_one(context, &before)?;
+    reset_ensemble(context)?;
+    check_one_pod_replaced(context, &before)?;
     Ok(format!("{victim}: {reported}"))
 }
 
@@ -181,7 +185,7 @@ pub(super) fn lost_data_is_named(context: &CheckContext<'_>) -> Result<String> {
             "ZkQuorumLost",
         ],
     };
-    let reported = wait_said(&zke, &said, LOST_LIMIT, began);
+    let reported = wait_reported(&zke, &said, LOST_LIMIT, began);
     kubectl.run(&["delete", "zke", zke.name, "--namespace", namespace])?;
     reported
 }
@@ -193,16 +197,16 @@ fn a_secret_is_missing(context: &CheckContext<'_>) -> Result<String> {
     let asks = json!([{ "secretRef": { "name": "nowhere" } }]);
     let add = json!([{ "op": "add", "path": field, "value": asks }]);
     let began = Instant::now();
-    break_one(context, &add)?;
+    break_follower(context, &add)?;
     let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerNotCreated",
         words: &["e2e-voter-", "CreateContainerConfigError", "nowhere"],
     };
-    let reported = wait_said(&context.zke, &said, SAID_LIMIT, began)?;
+    let reported = wait_reported(&context.zke, &said, REPORTED_LIMIT, began)?;
     patch_set(context, &json!([{ "op": "remove", "path": field }]))?;
-    as_before(context)?;
-    same_but_one(context, &before)?;
+    reset_ensemble(context)?;
+    check_one_pod_replaced(context, &before)?;
     Ok(reported)
 }
 
@@ -217,12 +221,12 @@ fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
         words: &["e2e-voter-", "kubectl delete pod"],
     };
     let began = Instant::now();
-    let reported = move_away(context, &victim)
-        .and_then(|()| wait_said(&context.zke, &said, REPLACED_LIMIT, began));
+    let reported = delete_claim_and_pod(context, &victim)
+        .and_then(|()| wait_reported(&context.zke, &said, REPLACED_LIMIT, began));
     context.zke.kubectl.run(&["uncordon", &node])?;
     let reported = reported?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
-    move_away(context, &victim)?;
+    delete_claim_and_pod(context, &victim)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let pods = context.zke.pods()?;
     let nodes = pods.iter().filter_map(|pod| pod.pointer("/spec/nodeName"));
@@ -238,7 +242,7 @@ fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
 }
 
 /// Deletes the claim and the pod of `victim`, and waits until the pod has been recreated.
-fn move_away(context: &CheckContext<'_>, victim: &str) -> Result<()> {
+fn delete_claim_and_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
     let claim = format!("data-{victim}");
     let namespace = context.zke.namespace;
     let words = [
@@ -270,7 +274,7 @@ fn recreate_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
 }
 
 /// Suspends the operator, applies `patch` to the voters' StatefulSet, and recreates a follower's pod. Returns the pod's name.
-fn break_one(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
+fn break_follower(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
     let mut suspended = manifest();
     set(&mut suspended, "/spec/suspend", json!(true))?;
     context
@@ -282,7 +286,7 @@ fn break_one(context: &CheckContext<'_>, patch: &Value) -> Result<String> {
         reason: "Suspended",
         words: &["spec.suspend"],
     };
-    wait_said(&context.zke, &said, SAID_LIMIT, Instant::now())?;
+    wait_reported(&context.zke, &said, REPORTED_LIMIT, Instant::now())?;
     patch_set(context, patch)?;
     let (victim, _) = follower(context)?;
     recreate_pod(context, &victim)?;
@@ -314,7 +318,7 @@ fn follower(context: &CheckContext<'_>) -> Result<(String, String)> {
 
 /// Waits until the ensemble has the expected condition. Returns a summary with its reason, its message and the time since
 /// `began`.
-pub(super) fn wait_said(
+pub(super) fn wait_reported(
     zke: &Zke<'_>,
     said: &ExpectedCondition,
     limit: Duration,
@@ -343,7 +347,7 @@ pub(super) fn wait_said(
 }
 
 /// Checks that exactly one of the pods with the UIDs in `before` has been replaced.
-fn same_but_one(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
+fn check_one_pod_replaced(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
     let after = uids(&context.zke.pods()?);
     let kept = after.intersection(before).count();
     ensure!(

@@ -12,8 +12,8 @@ use quorate_testkit::plain_http;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
-use super::settings::BROUGHT_LIMIT;
+use super::faults::check_writes_on_all_pods;
+use super::settings::RELOAD_LIMIT;
 use super::{ADMIN_PORT, CheckContext, READY_LIMIT};
 use crate::load::Load;
 use crate::zke::pod_name;
@@ -52,7 +52,7 @@ pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<Str
     for pod in &pods {
         let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("{} to know the new password", pod_name(pod));
-        wait_for(&what, BROUGHT_LIMIT, || {
+        wait_for(&what, RELOAD_LIMIT, || {
             let settings = settings_of(address).map_err(|error| format!("{error:#}"))?;
             let taken = settings.get("revision") == Some(&json!(wanted))
                 && settings.get("pending") == Some(&json!([]));
@@ -67,7 +67,7 @@ pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<Str
     );
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     let digest = equal_digests(context)?;
     ensure!(
         gap <= GAP_LIMIT,

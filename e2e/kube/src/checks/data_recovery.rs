@@ -9,9 +9,9 @@ use quorate_testkit::peers::{admin, wait_for};
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::plugin::plugin;
-use super::{ADMIN_PORT, CheckContext, as_before};
+use super::{ADMIN_PORT, CheckContext, reset_ensemble};
 use crate::connect;
 use crate::load::Load;
 use crate::zke::{Zke, condition, pod_name, uid, uids};
@@ -19,10 +19,10 @@ use crate::zke::{Zke, condition, pod_name, uid, uids};
 const WRITERS: usize = 4;
 
 /// Number of acknowledged writes to wait for before and after the recovery.
-const WARM: usize = 200;
+const WARM_UP_WRITES: usize = 200;
 
-/// Timeout for `WARM` writes to be acknowledged.
-const WARM_LIMIT: Duration = Duration::from_secs(40);
+/// Timeout for `WARM_UP_WRITES` writes to be acknowledged.
+const WARM_UP_LIMIT: Duration = Duration::from_secs(40);
 
 /// Timeout for the condition to report that a quorum of voters has lost its data.
 const LOST_LIMIT: Duration = Duration::from_secs(180);
@@ -36,7 +36,7 @@ const FINALIZER: &str = "quorate.dev/e2e";
 /// Runs a short write load below `base`, and returns the acknowledged znodes with their data.
 fn write(context: &CheckContext<'_>, base: &str) -> Result<BTreeMap<String, Vec<u8>>> {
     let load = Load::start(context.service()?, base, WRITERS)?;
-    load.wait_more(WARM, WARM_LIMIT)?;
+    load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     load.finish()
 }
 
@@ -48,14 +48,14 @@ pub(super) fn recreated_ensemble_has_its_data(context: &CheckContext<'_>) -> Res
     let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let began = Instant::now();
     kubectl.run(&["delete", "zke", context.zke.name, "--namespace", namespace])?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     let took = began.elapsed();
     let after = context.zke.get()?;
     ensure!(uid(&before) != uid(&after), "it is the same object");
     let id = |object: &Value| object.pointer("/status/ensembleId").cloned();
     ensure!(id(&before) == id(&after), "it has another ensemble id");
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     write(context, "/recreated-after")?;
     Ok(format!(
         "ready again after {:.0} s, {} acknowledged writes, all there, digest {digest}",
@@ -95,10 +95,10 @@ pub(super) fn continues_from_one_voter(context: &CheckContext<'_>) -> Result<Str
         said.contains(&format!("{survivor} is the leader")),
         "{said}"
     );
-    as_before(context)?;
+    reset_ensemble(context)?;
     let healed = began.elapsed();
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     write(context, "/left-after")?;
     Ok(format!(
         "{survivor} led after {:.0} s, all voters voted after {:.0} s, {} acknowledged writes, all there, digest \

@@ -11,7 +11,7 @@ use super::placement::restore_zone_labels;
 use super::plugin::plugin;
 use super::sessions::{kill_node, lose_node};
 use super::validation::set;
-use super::{CLIENT_PORT, CheckContext, as_before, manifest, published, tls};
+use super::{CLIENT_PORT, CheckContext, manifest, published, reset_ensemble, tls};
 use crate::connect;
 use crate::idle_holders::IdleHolders;
 use crate::zke::{node_name, pod_name, text_at};
@@ -127,7 +127,7 @@ pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) ->
             restore_zone_labels(&context.zke, &zones),
         )?);
     }
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(summaries.join("; "))
 }
 

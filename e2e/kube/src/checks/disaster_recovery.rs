@@ -15,7 +15,7 @@ use zk_wire::client::{MultiResult, Request};
 use super::backups::{
     CLAIM, UPLOADED_LIMIT, begin, delete, in_s3, on_volume, with_name, with_volume,
 };
-use super::broken_pods::{ExpectedCondition, wait_said};
+use super::broken_pods::{ExpectedCondition, wait_reported};
 use super::faults::check_writes;
 use super::plugin::plugin;
 use super::validation::set;
@@ -236,7 +236,7 @@ fn refuses_damage(context: &CheckContext<'_>, zke: &Zke<'_>, place: &Value) -> R
             words: &[],
         };
         begin(zke, 1, place)?;
-        let said = wait_said(zke, &said, READY_LIMIT, Instant::now())?;
+        let said = wait_reported(zke, &said, READY_LIMIT, Instant::now())?;
         ensure!(said.contains(&name), "{name} is not named: {said}");
         delete(zke).map(|()| said)
     };

@@ -71,8 +71,8 @@ fn run(context: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
         name: ENSEMBLE,
     };
     zke.wait_ready(context.progress, READY_LIMIT)?;
-    let place = workplace(context)?;
-    let zone = a_zone(&zke)?;
+    let place = block_runner(context)?;
+    let zone = first_member_zone(&zke)?;
     let kube_context = kubectl.run(&["config", "current-context"])?;
     let placeholders = [
         ("CONTEXT", kube_context.trim()),
@@ -120,7 +120,7 @@ fn run_all(
         place.run(block, placeholders)?;
         if matches!(&block.treatment, Treatment::Run { place, .. } if *place == RunEnvironment::ClusterLong)
         {
-            operator_as_installed(context, place).with_context(|| block.at())?;
+            reset_operator(context, place).with_context(|| block.at())?;
         }
     }
     Ok(())
@@ -128,7 +128,7 @@ fn run_all(
 
 /// Reinstalls the operator if a documented command has changed its Helm values. The next code block expects an operator that
 /// watches all namespaces.
-fn operator_as_installed(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
+fn reset_operator(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let kubectl = context.zke.kubectl;
     let images = place.directory().join(IMAGES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
@@ -162,7 +162,7 @@ fn manifest() -> Value {
 }
 
 /// A zone that has a voter.
-fn a_zone(zke: &Zke<'_>) -> Result<String> {
+fn first_member_zone(zke: &Zke<'_>) -> Result<String> {
     let object = zke.get()?;
     let zone = object
         .pointer("/status/members/0/zone")
@@ -172,7 +172,7 @@ fn a_zone(zke: &Zke<'_>) -> Result<String> {
 
 /// Returns a runner for the documentation's code blocks, with their programs on the `PATH` and kubectl set to the check's
 /// namespace.
-fn workplace(context: &CheckContext<'_>) -> Result<BlockRunner> {
+fn block_runner(context: &CheckContext<'_>) -> Result<BlockRunner> {
     let kubectl = quorate_testkit::tools::kubectl()?;
     let plugin = binary("QUORATE_PLUGIN_BIN")?;
     let server = binary("QUORATE_BIN")?;

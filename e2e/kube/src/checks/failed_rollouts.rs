@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 
 use super::lock_holder::with_lock;
 use super::validation::set;
-use super::{CheckContext, as_before, manifest};
+use super::{CheckContext, manifest, reset_ensemble};
 use crate::zke::{condition, pod_name, uid};
 
 /// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
-const SAID_LIMIT: Duration = Duration::from_secs(90);
+const REPORTED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Time for which the rollout must stay halted: several reconciles.
-const CALM: Duration = Duration::from_secs(15);
+const HALTED_FOR: Duration = Duration::from_secs(15);
 
 /// A breaking spec change, and a substring that the conditions must contain.
 struct Case {
@@ -64,7 +64,7 @@ pub(super) fn broken_specs_stop_at_one_pod(context: &CheckContext<'_>) -> Result
     let mut said = Vec::new();
     for case in cases {
         let began = Instant::now();
-        let message = one(context, &case).with_context(|| case.name)?;
+        let message = run_case(context, &case).with_context(|| case.name)?;
         said.push(format!(
             "{}: {:.0} s, {message}",
             case.name,
@@ -91,25 +91,29 @@ pub(super) fn deleted_pod_returns_unchanged(context: &CheckContext<'_>) -> Resul
             .kubectl
             .delete_pods(context.zke.namespace, &[&leader])?;
         holder.wait_for_write()?;
-        as_before(context)
+        reset_ensemble(context)
     })
 }
 
-fn one(context: &CheckContext<'_>, case: &Case) -> Result<String> {
+fn run_case(context: &CheckContext<'_>, case: &Case) -> Result<String> {
     let before = uids(context)?;
     let mut broken = manifest();
     set(&mut broken, case.field, case.value.clone())?;
     context.zke.kubectl.apply(context.zke.namespace, &broken)?;
-    let message = wait_for("the conditions to say what is wrong", SAID_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
-        let ready = condition(&object, "Ready");
-        let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
-        let text = text.unwrap_or_default();
-        let reported = text.contains(case.says);
-        reported.then(|| text.to_owned()).ok_or(text.to_owned())
-    })?;
+    let message = wait_for(
+        "the conditions to say what is wrong",
+        REPORTED_LIMIT,
+        || {
+            let object = context.zke.get().map_err(|error| error.to_string())?;
+            let ready = condition(&object, "Ready");
+            let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
+            let text = text.unwrap_or_default();
+            let reported = text.contains(case.says);
+            reported.then(|| text.to_owned()).ok_or(text.to_owned())
+        },
+    )?;
     let calm = Instant::now();
-    while calm.elapsed() < CALM {
+    while calm.elapsed() < HALTED_FOR {
         let now = uids(context)?;
         let touched = before
             .iter()
@@ -122,7 +126,7 @@ fn one(context: &CheckContext<'_>, case: &Case) -> Result<String> {
         std::thread::sleep(Duration::from_secs(1));
     }
     let stopped = uids(context)?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     let after = uids(context)?;
     let kept = before
         .iter()

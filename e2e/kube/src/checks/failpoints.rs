@@ -16,7 +16,7 @@ use crate::{Kubectl, OPERATOR_NAMESPACE};
 const EXITS_PER_MILLE: u32 = 4;
 
 /// Minimum number of operator exits for the check to be meaningful.
-const ENDS_MIN: usize = 10;
+const EXITS_MIN: usize = 10;
 
 /// Environment variable that makes the operator exit at failpoints.
 const VARIABLE: &str = "QUORATE_FAILPOINT_EXITS";
@@ -31,7 +31,7 @@ pub(super) fn operators_end_at_failpoints(context: &CheckContext<'_>) -> Result<
     let figures = spec_changes::under_load(context, "/failpoints", || {
         set_variable(kubectl, &format!("{VARIABLE}={EXITS_PER_MILLE}"))?;
         let outcome = spec_changes::apply_all(context, || Ok(()), || ends.note(kubectl));
-        end_no_more(kubectl)?;
+        disable_failpoints(kubectl)?;
         outcome
     })?;
     let mut sites: Vec<&String> = ends.0.values().collect();
@@ -39,7 +39,7 @@ pub(super) fn operators_end_at_failpoints(context: &CheckContext<'_>) -> Result<
     sites.sort();
     sites.dedup();
     ensure!(
-        number >= ENDS_MIN,
+        number >= EXITS_MIN,
         "operators ended {number} times only; are there failpoints in this one?"
     );
     Ok(format!(
@@ -89,7 +89,7 @@ fn site(line: &str) -> Option<String> {
 }
 
 /// Removes the failpoint variable from the operator's Deployment. Also cleans up after an interrupted run.
-pub(super) fn end_no_more(kubectl: &Kubectl) -> Result<()> {
+pub(super) fn disable_failpoints(kubectl: &Kubectl) -> Result<()> {
     set_variable(kubectl, &format!("{VARIABLE}-"))
 }
 

@@ -16,7 +16,7 @@ use crate::zke::{self, is_ready};
 
 const WRITERS: usize = 4;
 /// Number of acknowledged writes to wait for before a fault, so that it hits a running load.
-const WARM: usize = 200;
+const WARM_UP_WRITES: usize = 200;
 /// Timeout for writes to resume after the leader is killed.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
 /// Timeout for writes to resume after all pods are killed.
@@ -43,7 +43,7 @@ fn under_load(
     victims: &[String],
     limit: Duration,
 ) -> Result<String> {
-    under_load_when(context, base, limit, || replace_by_force(context, victims))
+    with_fault_under_load(context, base, limit, || replace_by_force(context, victims))
 }
 
 /// Force-deletes the pods `victims`, and waits until their replacements are ready. The kubelet may keep an old process running
@@ -91,25 +91,25 @@ pub(super) fn delete_by_force(kubectl: &Kubectl, namespace: &str, pods: &[String
 }
 
 /// Injects a fault under a write load. Checks that writes resume within `limit`, and that every pod has all acknowledged writes.
-pub(super) fn under_load_when(
+pub(super) fn with_fault_under_load(
     context: &CheckContext<'_>,
     base: &str,
     limit: Duration,
     happens: impl Fn() -> Result<()>,
 ) -> Result<String> {
     let load = Load::start(context.service()?, base, WRITERS)?;
-    load.wait_more(WARM, Duration::from_secs(20))?;
+    load.wait_more(WARM_UP_WRITES, Duration::from_secs(20))?;
     let killed = Instant::now();
     happens()?;
     // Wait longer than `limit`, so that a slow recovery is reported as a measured gap instead of a timeout.
-    load.wait_more(WARM, limit * 3)?;
+    load.wait_more(WARM_UP_WRITES, limit * 3)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
-    load.wait_more(WARM, limit)?;
+    load.wait_more(WARM_UP_WRITES, limit)?;
     let gap = load.longest_gap_since(killed);
     let acknowledged = load.finish()?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     if gap > limit {
         bail!(
             "no write succeeded for {:.1} s, more than {} s",
@@ -125,7 +125,7 @@ pub(super) fn under_load_when(
 }
 
 /// Checks that every pod has all `acknowledged` znodes with their data.
-pub(super) fn check_all_there(
+pub(super) fn check_writes_on_all_pods(
     context: &CheckContext<'_>,
     acknowledged: &BTreeMap<String, Vec<u8>>,
 ) -> Result<()> {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use zk_wire::client::Request;
 
 use super::backups::delete;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, connect, volume_loss};
 use crate::load::Load;
@@ -76,7 +76,7 @@ pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String
         ensure!(phases == ["Accept", "Prefer", "Require"], "{phases:?}");
         let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
         let (turns, acknowledged) = (lock.finish()?, load.finish()?);
-        check_all_there(context, &acknowledged)?;
+        check_writes_on_all_pods(context, &acknowledged)?;
         ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
         let mut plain = example.clone();
         set(&mut plain, "/spec/tls/peer/mode", json!("Disabled"))?;
@@ -108,7 +108,7 @@ pub(super) fn passwords_and_log_volumes(context: &CheckContext<'_>) -> Result<St
         let log = ["logs", "--namespace", context.zke.namespace, &leader];
         let log = context.zke.kubectl.run(&log)?;
         ensure!(log.contains("had a separate log directory"), "{log}");
-        check_all_there(context, &load.finish()?)?;
+        check_writes_on_all_pods(context, &load.finish()?)?;
         Ok(said)
     })
 }

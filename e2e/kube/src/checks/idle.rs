@@ -11,7 +11,7 @@ use super::leaderless::ElectionMonitor;
 use super::node_loss::victim;
 use super::plugin::plugin;
 use super::scaling::request_voters;
-use super::{ADMIN_PORT, CheckContext, READY_LIMIT, as_before};
+use super::{ADMIN_PORT, CheckContext, READY_LIMIT, reset_ensemble};
 use crate::connect;
 use crate::zke::{condition, is_ready, pod_name, uids};
 
@@ -101,7 +101,7 @@ pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     }
     let leader = lose(context, true).context("the leader's node")?;
     let follower = lose(context, false).context("a follower's node")?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(format!(
         "no leader for {:.1} s after the loss of the leader's node, for {:.1} s after that of a follower's, and for \
          no moment when they came back",

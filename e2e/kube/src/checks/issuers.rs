@@ -48,7 +48,7 @@ pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
     set(&mut wanted, "/spec/listeners", listeners)?;
     zke.kubectl.apply(zke.namespace, &wanted)?;
     wait_for_reason(&zke, "IssuerMissing")?;
-    zke.kubectl.apply(zke.namespace, &kind())?;
+    zke.kubectl.apply(zke.namespace, &certificate_crd())?;
     let names = wait_for("the request", LIMIT, || {
         let request = zke
             .kubectl
@@ -97,7 +97,7 @@ fn wait_for_reason(zke: &Zke<'_>, wanted: &str) -> Result<()> {
 }
 
 /// Returns a minimal CRD for cert-manager's `Certificate`, without schema validation.
-fn kind() -> Value {
+fn certificate_crd() -> Value {
     let any = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",

@@ -16,7 +16,7 @@ use zk_wire::client::Request;
 
 use super::alerts::lag::slow;
 use super::clients::equal_digests;
-use super::faults::{check_all_there, replace, wait_replaced};
+use super::faults::{check_writes_on_all_pods, replace, wait_replaced};
 use super::lock_holder::{with_lock, with_lock_at};
 use super::plugin::plugin;
 use super::sessions::drain;
@@ -159,7 +159,7 @@ fn changes_wait<T>(
         connections.into_inner() == 1,
         "the lock holder was disconnected"
     );
-    check_all_there(context, &load.finish()?)?;
+    check_writes_on_all_pods(context, &load.finish()?)?;
     Ok(format!("{figures}; {held}"))
 }
 

@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const SESSION: Duration = Duration::from_secs(10);
 
 /// A fake load balancer address from the documentation range TEST-NET-1.
-const BALANCED: &str = "192.0.2.7";
+const LOAD_BALANCER_IP: &str = "192.0.2.7";
 
 /// Adds and removes a NodePort listener and a LoadBalancer listener. The check itself acts as the load balancer controller.
 pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String> {
@@ -42,7 +42,7 @@ pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String
         port.ok_or_else(|| endpoint.to_string())
     })?;
     read_by_every_node(context, u16::try_from(port)?)?;
-    give_an_address(context, &edge)?;
+    assign_ingress_address(context, &edge)?;
     let connect = wait_for("the address of the load balancer", LIMIT, || {
         let endpoint = endpoint(context, &edge)?;
         let connect = endpoint.get("plain").and_then(Value::as_str);
@@ -50,7 +50,7 @@ pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String
             .map(str::to_owned)
             .ok_or_else(|| endpoint.to_string())
     })?;
-    ensure!(connect == format!("{BALANCED}:2181"), "{connect}");
+    ensure!(connect == format!("{LOAD_BALANCER_IP}:2181"), "{connect}");
     context
         .zke
         .kubectl
@@ -98,8 +98,9 @@ fn read_by_every_node(context: &CheckContext<'_>, port: u16) -> Result<()> {
 }
 
 /// Writes an ingress address into the status of `service`, as a load balancer controller would.
-fn give_an_address(context: &CheckContext<'_>, service: &str) -> Result<()> {
-    let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": BALANCED }] } } });
+fn assign_ingress_address(context: &CheckContext<'_>, service: &str) -> Result<()> {
+    let status =
+        json!({ "status": { "loadBalancer": { "ingress": [{ "ip": LOAD_BALANCER_IP }] } } });
     let status = status.to_string();
     let namespace = context.zke.namespace;
     let words = ["patch", "service", service, "--namespace", namespace];

@@ -106,7 +106,7 @@ fn run(
     context: &CheckContext<'_>,
     jars: &std::path::Path,
     origin: Origin,
-    course: MigrationScenario,
+    scenario: MigrationScenario,
 ) -> Result<String> {
     let pods = context.zke.pods()?;
     let image = pods
@@ -121,7 +121,7 @@ fn run(
         name: "orders",
     };
     let context = &CheckContext { zke, ..*context };
-    let jvm_flags = match course {
+    let jvm_flags = match scenario {
         MigrationScenario::WithFaults => SHORT_DNS_CACHE,
         MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => "",
     };
@@ -131,7 +131,7 @@ fn run(
         jvm_flags,
     };
     let authority = old.create(kubectl, namespace, image)?;
-    let work = || migrate(context, origin, authority.as_ref(), course);
+    let work = || migrate(context, origin, authority.as_ref(), scenario);
     let outcome = match origin {
         Origin::Stackable => stackable::with_listener(kubectl, namespace, work),
         Origin::Bitnami | Origin::Pravega => work(),
@@ -153,7 +153,7 @@ fn migrate(
     context: &CheckContext<'_>,
     origin: Origin,
     authority: Option<&Authority>,
-    course: MigrationScenario,
+    scenario: MigrationScenario,
 ) -> Result<String> {
     let Zke {
         kubectl,
@@ -167,7 +167,7 @@ fn migrate(
             .map_err(|error| error.to_string())
     })?;
     context.progress.say("the old servers serve");
-    if course == MigrationScenario::SlowPod {
+    if scenario == MigrationScenario::SlowPod {
         follow(context, origin, authority)?;
         return slow_pod::switch(context, origin);
     }
@@ -179,25 +179,25 @@ fn migrate(
     let locks = LibraryClients::start_trusting(context.progress, service, ca.transpose()?)?;
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
-    let moved = follow(context, origin, authority).and_then(|()| match course {
+    let moved = follow(context, origin, authority).and_then(|()| match scenario {
         MigrationScenario::WithFaults => {
-            kills::during(context, || switch(context, origin, &owner, course))
+            kills::during(context, || switch(context, origin, &owner, scenario))
         }
         MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => {
-            switch(context, origin, &owner, course).map(|()| Vec::new())
+            switch(context, origin, &owner, scenario).map(|()| Vec::new())
         }
     });
     let ended = moved.and_then(|kills| finish(context, origin, &owner, &load).map(|()| kills));
     let pauses = load.pauses_since(began);
     let written = load.finish()?;
     let kills = ended?;
-    let apart = kills::judge(&pauses, &kills)?;
+    let apart = kills::check_pauses(&pauses, &kills)?;
     let faults = kills.len();
     let turns = lock.finish()?;
     let others = locks.finish();
     let others = others.with_context(|| format!("writes were {apart}"))?;
     ensure!(
-        course != MigrationScenario::WithFaults || faults >= FAULTS_MIN,
+        scenario != MigrationScenario::WithFaults || faults >= FAULTS_MIN,
         "only {faults} faults"
     );
 
@@ -397,7 +397,7 @@ fn switch(
     context: &CheckContext<'_>,
     origin: Origin,
     owner: &Owner<'_>,
-    course: MigrationScenario,
+    scenario: MigrationScenario,
 ) -> Result<()> {
     let go = |options: &[&str]| {
         let words = ["migrate", context.zke.name, "--yes", "--timeout-s", "900"];
@@ -425,7 +425,7 @@ fn switch(
     owner.reverts()?;
     stays_stopped(context, origin)?;
     kubernetes_keeps_the_endpoints(context, origin, "orders-voter-")?;
-    if (origin, course) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
+    if (origin, scenario) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
         // With server 2 as the leader, the rollback cannot move the leader's vote last. One old and one new server must then form
         // a quorum under a new leader.
         plugin(context, &["transfer", context.zke.name, "--to", "2"])?;

@@ -12,25 +12,25 @@ use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::clients::equal_digests;
-use super::faults::{check_all_there, replace};
+use super::faults::{check_writes_on_all_pods, replace};
 use super::observers::{with_observers, zones};
-use super::{CheckContext, READY_LIMIT, as_before};
+use super::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
 use crate::zke::{condition, pod_name};
 
 const WRITERS: usize = 4;
 
 /// Number of acknowledged writes to wait for before and after the outage.
-const WARM: usize = 200;
+const WARM_UP_WRITES: usize = 200;
 
 /// Maximum allowed time without an acknowledged write: the two-second heartbeat timeout plus an election.
 const GAP_LIMIT: Duration = Duration::from_secs(6);
 
-/// Timeout for `WARM` writes. It is generous, because only the write gap is under test.
-const WARM_LIMIT: Duration = Duration::from_secs(40);
+/// Timeout for `WARM_UP_WRITES` writes. It is generous, because only the write gap is under test.
+const WARM_UP_LIMIT: Duration = Duration::from_secs(40);
 
 /// Timeout for the conditions to report an unavailable voter.
-const SAID_LIMIT: Duration = Duration::from_secs(60);
+const REPORTED_LIMIT: Duration = Duration::from_secs(60);
 
 /// Fails and recovers the leader's node, and then a follower's node, under a write load.
 pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
@@ -69,7 +69,7 @@ pub(super) fn zone_with_observers_is_lost(context: &CheckContext<'_>) -> Result<
         serve == Some(&Value::from(6)),
         "of six observers {serve:?} serve"
     );
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(format!("the zone of {}: {figures}", node.name))
 }
 
@@ -124,11 +124,11 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
 
 fn lose(context: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
     let load = Load::start(context.service()?, base, WRITERS)?;
-    load.wait_more(WARM, WARM_LIMIT)?;
+    load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     let began = Instant::now();
     let gone = node_outage::NodeOutage::new(context.layout, node)?;
-    load.wait_more(WARM, WARM_LIMIT)?;
-    wait_for("the conditions to say so", SAID_LIMIT, || {
+    load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
+    wait_for("the conditions to say so", REPORTED_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;
         let status = |kind| {
             let status = condition(&object, kind).and_then(|c| c.get("status"));
@@ -146,16 +146,16 @@ fn lose(context: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
             .then_some(())
             .ok_or(format!("{found:?}"))
     })?;
-    load.wait_more(WARM, WARM_LIMIT)?;
+    load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     let gap = load.longest_gap_since(began);
     let back = Instant::now();
     gone.comes_back()?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let healed = back.elapsed();
-    load.wait_more(WARM, WARM_LIMIT)?;
+    load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     Ok(format!(
         "longest write gap {:.1} s, all three voters {:.0} s after it was back, {} acknowledged writes, all \

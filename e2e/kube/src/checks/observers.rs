@@ -10,9 +10,9 @@ use quorate_testkit::progress::PollResult;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::published::{Endpoint, endpoints_of};
-use super::settings::BROUGHT_LIMIT;
+use super::settings::RELOAD_LIMIT;
 use super::validation::set;
 use super::{ADMIN_PORT, CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::connect;
@@ -73,7 +73,7 @@ pub(super) fn observers_come_and_go(context: &CheckContext<'_>) -> Result<String
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     step("none", &|| no_observers(context))?;
     ensure!(
         self::voters(context)? == voters,
@@ -187,7 +187,7 @@ fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     for pod in &pods {
         let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("the zones on the page of {}", pod_name(pod));
-        let shown = wait_for(&what, BROUGHT_LIMIT, || {
+        let shown = wait_for(&what, RELOAD_LIMIT, || {
             let shown = admin::zones(address).map_err(|error| error.to_string())?;
             let as_wanted = shown.iter().all(|(id, zone)| wanted.get(id) == Some(zone));
             let whole = shown.len() >= voters;

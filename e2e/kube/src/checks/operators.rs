@@ -9,7 +9,7 @@ use quorate_testkit::peers::wait_for;
 use quorate_testkit::progress::{PollResult, Progress};
 use serde_json::Value;
 
-use super::faults::{ALL_LIMIT, delete_by_force, replace_by_force, under_load_when};
+use super::faults::{ALL_LIMIT, delete_by_force, replace_by_force, with_fault_under_load};
 use super::{CheckContext, READY_LIMIT};
 use crate::zke::pod_name;
 use crate::{Kubectl, OPERATOR_NAMESPACE};
@@ -119,7 +119,7 @@ pub(super) fn all_pods_and_operators_die(context: &CheckContext<'_>) -> Result<S
     let operators = operator_pods(kubectl)?;
     let servers: Vec<String> = context.zke.pods()?.iter().map(pod_name).collect();
     let killed = Instant::now();
-    let figures = under_load_when(context, "/everybody-dies", ALL_LIMIT, || {
+    let figures = with_fault_under_load(context, "/everybody-dies", ALL_LIMIT, || {
         delete_by_force(kubectl, OPERATOR_NAMESPACE, &operators)?;
         replace_by_force(context, &servers)
     })?;

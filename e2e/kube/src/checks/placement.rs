@@ -9,7 +9,7 @@ use super::context::with_cleanup;
 use super::examples::readme_manifest;
 use super::observers::{ZONE_LABEL, Zones, zones};
 use super::validation::set;
-use super::{CheckContext, as_before, published};
+use super::{CheckContext, published, reset_ensemble};
 use crate::zke::{Zke, node_name, text_at};
 
 /// Checks that voters spread over nodes without zone labels, even when two of the three nodes are busy and the scheduler's
@@ -30,7 +30,7 @@ pub(super) fn voters_spread_without_zones(context: &CheckContext<'_>) -> Result<
         })
     });
     let summary = with_cleanup(outcome, restore_zone_labels(&context.zke, &zones))?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(summary)
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::backups::{comes_back, delete, on_volume, with_volume};
-use super::broken_pods::{ExpectedCondition, wait_said};
+use super::broken_pods::{ExpectedCondition, wait_reported};
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, connect};
 use crate::install::{CHART, again, test, values};
@@ -169,7 +169,7 @@ pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<St
         reason: "InvalidSpec",
         words: &["add containers to pods.allow"],
     };
-    wait_said(&zke, &refused, READY_LIMIT, std::time::Instant::now())?;
+    wait_reported(&zke, &refused, READY_LIMIT, std::time::Instant::now())?;
     let allowed = json!({"pods": {"allow": ["containers", "securityContext"], "allowedServiceAccounts": ["orders"]}});
     let done = with_values(context, &allowed, || {
         zke.wait_ready(context.progress, READY_LIMIT)?;

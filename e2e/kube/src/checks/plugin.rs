@@ -51,9 +51,9 @@ pub(super) fn refused(context: &CheckContext<'_>, words: &[&str], says: &str) ->
 pub(super) fn plugin_does_what_it_says(context: &CheckContext<'_>) -> Result<String> {
     let name = context.zke.name;
     let leader = context.zke.leader_pod()?;
-    let away = shows_who_is_away(context, &leader)?;
+    let away = check_status_shows_outage(context, &leader)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
-    lead_moves(context, &away)?;
+    check_transfer(context, &away)?;
     events_are_in_order(context, &away)?;
     let created = plugin(
         context,
@@ -86,7 +86,7 @@ pub(super) fn plugin_does_what_it_says(context: &CheckContext<'_>) -> Result<Str
 }
 
 /// Force-deletes a follower's pod, and polls until `status` shows its role as `away`. Returns the pod's name.
-fn shows_who_is_away(context: &CheckContext<'_>, leader: &str) -> Result<String> {
+fn check_status_shows_outage(context: &CheckContext<'_>, leader: &str) -> Result<String> {
     let found = context.zke.pods()?;
     let pods: Vec<String> = found.iter().map(pod_name).collect();
     let away = pods.iter().find(|pod| *pod != leader);
@@ -127,7 +127,7 @@ fn shows_who_is_away(context: &CheckContext<'_>, leader: &str) -> Result<String>
 
 /// Checks that mutating admin routes return 401 through a port-forward, which connects from the pod's loopback address as a
 /// service mesh sidecar would.
-fn a_local_proxy_changes_nothing(context: &CheckContext<'_>, pod: &str) -> Result<()> {
+fn check_loopback_needs_login(context: &CheckContext<'_>, pod: &str) -> Result<()> {
     let port = ports::free()?;
     let mut command = context.zke.kubectl.command(&[
         "port-forward",
@@ -162,14 +162,14 @@ fn a_local_proxy_changes_nothing(context: &CheckContext<'_>, pod: &str) -> Resul
 }
 
 /// Transfers the leadership to the pod `to`, and checks that a session on each server survives.
-fn lead_moves(context: &CheckContext<'_>, to: &str) -> Result<()> {
+fn check_transfer(context: &CheckContext<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
     let mut held = context
         .pods()?
         .into_iter()
         .map(open)
         .collect::<Result<Vec<_>, _>>()?;
-    a_local_proxy_changes_nothing(context, to)?;
+    check_loopback_needs_login(context, to)?;
     let said = plugin(context, &["transfer", context.zke.name, "--to", to])?;
     ensure!(
         said.contains(&format!("leadership transferred to {to}")),

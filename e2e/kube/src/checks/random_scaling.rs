@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use quorate_testkit::random::Random;
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::scaling::{delete_volumes_from, request_voters, scale};
 use super::{CheckContext, READY_LIMIT};
 use crate::load::Load;
@@ -22,7 +22,7 @@ const SOAK_RUNS: u64 = 10;
 const CHANGES: u32 = 6;
 
 /// Maximum delay before the next scaling change, in seconds.
-const PATIENCE_MAX_S: usize = 25;
+const DELAY_MAX_S: usize = 25;
 
 /// Timeout for the ensemble to converge at the end of a run, when up to six membership changes may be pending.
 const END_LIMIT: Duration = Duration::from_secs(300);
@@ -42,7 +42,7 @@ pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<Str
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     Ok(format!(
         "{runs} runs in {:.0} s, {} acknowledged writes, all there on each pod, longest gap {:.2} s, \
          digest {digest}\n      {}",
@@ -58,10 +58,10 @@ fn one_run(context: &CheckContext<'_>, random: &mut Random) -> Result<String> {
     for _ in 0..CHANGES {
         let voters = random.choose(&[1, 3, 5]).copied().unwrap_or(3);
         request_voters(context, voters)?;
-        let patience = u64::try_from(random.below(PATIENCE_MAX_S))?;
-        let patience = Duration::from_secs(patience);
-        std::thread::sleep(patience);
-        steps.push(format!("{voters} ({} s)", patience.as_secs()));
+        let delay = u64::try_from(random.below(DELAY_MAX_S))?;
+        let delay = Duration::from_secs(delay);
+        std::thread::sleep(delay);
+        steps.push(format!("{voters} ({} s)", delay.as_secs()));
     }
     scale(context, 3, END_LIMIT).with_context(|| steps.join(", "))?;
     if random.below(2) == 1 {

@@ -19,7 +19,7 @@ const NAMESPACE: &str = "quorate-e2e-refused";
 const NAME: &str = "refused";
 
 /// Timeout for the condition to report the rejected object.
-const SAID_LIMIT: Duration = Duration::from_secs(15);
+const REPORTED_LIMIT: Duration = Duration::from_secs(15);
 
 /// Timeout for the condition to clear after the cause is removed.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ pub(super) fn refused_objects_are_reported(context: &CheckContext<'_>) -> Result
     zke.wait_ready(context.progress, READY_LIMIT)?;
     let mut reported = Vec::new();
     for case in invalid_specs().into_iter().chain(limits(zone)) {
-        let figures = one(&zke, &case).with_context(|| case.name)?;
+        let figures = run_case(&zke, &case).with_context(|| case.name)?;
         reported.push(format!("{}: {figures}", case.name));
         kubectl.apply(NAMESPACE, &ensemble())?;
         zke.wait_ready(context.progress, READY_LIMIT)?;
@@ -197,7 +197,7 @@ fn limits(zone: &str) -> Vec<Case> {
     ]
 }
 
-fn one(zke: &Zke<'_>, case: &Case) -> Result<String> {
+fn run_case(zke: &Zke<'_>, case: &Case) -> Result<String> {
     let kubectl = zke.kubectl;
     let before = uids(&zke.pods()?);
     if let Some(cause) = &case.cause {
@@ -207,7 +207,7 @@ fn one(zke: &Zke<'_>, case: &Case) -> Result<String> {
     set(&mut changed, case.field, case.value.clone())?;
     let began = Instant::now();
     kubectl.apply(NAMESPACE, &changed)?;
-    let message = wait_for("Degraded to say what is refused", SAID_LIMIT, || {
+    let message = wait_for("Degraded to say what is refused", REPORTED_LIMIT, || {
         let [status, reason, message] = degraded(zke).map_err(|error| error.to_string())?;
         let says = case.says.iter().all(|word| message.contains(word));
         let reported = says && status == "True" && reason == case.reason;

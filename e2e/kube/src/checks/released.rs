@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 use super::backups::{delete, on_volume, with_volume};
 use super::lock_holder::with_lock;
 use super::validation::set;
-use super::{CheckContext, READY_LIMIT, as_before, published};
+use super::{CheckContext, READY_LIMIT, published, reset_ensemble};
 use crate::images::{self, Images};
 use crate::install::{CHART, again, remove, values, wait_for_old_operators};
 use crate::zke::{Zke, role};
@@ -66,7 +66,7 @@ pub(super) fn with_release(
     let done =
         again(kubectl, &chart, versions.values.path(), &images).and_then(|()| work(&versions));
     versions.install_current(context, &json!({}))?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     done.map(|summary| format!("from {}: {summary}", release.commit))
         .with_context(|| format!("from {}", release.commit))
 }

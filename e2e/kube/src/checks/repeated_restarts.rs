@@ -9,7 +9,7 @@ use quorate_testkit::peers::{admin, wait_for};
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::observers::{Zones, with_observers, zones};
 use super::pinned_clients::PinnedClients;
 use super::validation::set;
@@ -35,15 +35,15 @@ const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Restarts three voters, with an observer in each zone.
 pub(super) fn three_voters(context: &CheckContext<'_>) -> Result<String> {
-    many(context, 3)
+    restart_repeatedly(context, 3)
 }
 
 /// Restarts five voters, with an observer in each zone.
 pub(super) fn five_voters(context: &CheckContext<'_>) -> Result<String> {
-    many(context, 5)
+    restart_repeatedly(context, 5)
 }
 
-fn many(context: &CheckContext<'_>, voters: u8) -> Result<String> {
+fn restart_repeatedly(context: &CheckContext<'_>, voters: u8) -> Result<String> {
     let zones = zones(context)?;
     let done = roll(context, &zones, voters)?;
     apply(context, &manifest())?;
@@ -67,14 +67,14 @@ fn roll(context: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String>
     let mut gaps = Vec::new();
     let rounds = if context.is_soak { SOAK_ROUNDS } else { ROUNDS };
     for round in 0..rounds {
-        let gap = one(context, &mut pinned, &load, &mut wanted, round)
+        let gap = restart_once(context, &mut pinned, &load, &mut wanted, round)
             .with_context(|| format!("restart {}", round + 1))?;
         gaps.push(gap);
     }
     let took = began.elapsed();
     let operations = pinned.finish()?;
     let acknowledged = load.finish()?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     let digest = equal_digests(context)?;
     gaps.sort();
     let (median, longest) = (gaps.get(gaps.len() / 2), gaps.last());
@@ -92,7 +92,7 @@ fn roll(context: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String>
 }
 
 /// Runs one rolling restart, whose trigger depends on `round`. Returns the longest time without an acknowledged write.
-fn one(
+fn restart_once(
     context: &CheckContext<'_>,
     pinned: &mut PinnedClients,
     load: &Load,

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use quorate_testkit::peers::wait_for;
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::{CheckContext, READY_LIMIT};
 use crate::load::Load;
 use crate::zke::{is_ready, uid, uids};
@@ -49,7 +49,7 @@ pub(super) fn annotation_restarts_all(context: &CheckContext<'_>) -> Result<Stri
     let took = began.elapsed();
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     let digest = equal_digests(context)?;
     ensure!(
         most_away <= 1,

@@ -14,7 +14,7 @@ use super::catalog::{CHECKS, CLUSTER_CHECKS, Check, LONG_CHECKS};
 use super::node_loss::wait_nodes_recovered;
 use super::parallel::CheckQueue;
 use super::report::{self, Outcome};
-use super::{CheckContext, CheckSelection, ENSEMBLE, as_before, failpoints, manifest};
+use super::{CheckContext, CheckSelection, ENSEMBLE, failpoints, manifest, reset_ensemble};
 use crate::zke::Zke;
 use crate::{Kubectl, demo, ownership};
 
@@ -50,7 +50,7 @@ pub fn run_checks(
         idle: Mutex::default(),
         outcomes: Mutex::default(),
     });
-    failpoints::end_no_more(&run.kubectl)?;
+    failpoints::disable_failpoints(&run.kubectl)?;
     let concurrent = choice.among(CHECKS);
     let further =
         (2..=ENSEMBLES.min(concurrent.len())).map(|n| format!("{}-{n}", choice.namespace));
@@ -64,7 +64,7 @@ pub fn run_checks(
         run.kubectl.apply(namespace, &manifest())?;
     }
     for namespace in &namespaces {
-        as_before(&run.context(namespace))?;
+        reset_ensemble(&run.context(namespace))?;
     }
     let mut passed = run.phase(concurrent, &namespaces);
     for namespace in namespaces.iter().skip(1) {
@@ -128,7 +128,7 @@ impl Run {
             failure,
         });
         if result.is_err()
-            && let Err(error) = as_before(&context)
+            && let Err(error) = reset_ensemble(&context)
         {
             self.progress.say(format!(
                 "cannot reset the ensemble for the next check: {error:#}"

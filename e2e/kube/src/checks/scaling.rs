@@ -9,7 +9,7 @@ use quorate_testkit::peers::{admin, wait_for};
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::load::Load;
@@ -17,7 +17,7 @@ use crate::load::Load;
 const WRITERS: usize = 2;
 
 /// Number of acknowledged writes to wait for between two scaling changes.
-const BETWEEN: usize = 50;
+const WRITES_BETWEEN: usize = 50;
 
 /// Maximum allowed time without an acknowledged write. Clients of a removed voter must reconnect elsewhere.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
@@ -37,13 +37,13 @@ pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<Str
         (1, false),
         (3, true),
     ] {
-        load.wait_more(BETWEEN, GAP_LIMIT * 2)?;
+        load.wait_more(WRITES_BETWEEN, GAP_LIMIT * 2)?;
         if fresh {
             delete_volumes_from(context, 1)?;
         }
         let began = Instant::now();
         scale(context, voters, READY_LIMIT)?;
-        load.wait_more(BETWEEN, GAP_LIMIT * 2)?;
+        load.wait_more(WRITES_BETWEEN, GAP_LIMIT * 2)?;
         let gap = load.longest_gap_since(began);
         ensure!(
             gap <= GAP_LIMIT,
@@ -59,7 +59,7 @@ pub(super) fn number_of_voters_changes(context: &CheckContext<'_>) -> Result<Str
     }
     let acknowledged: BTreeMap<String, Vec<u8>> = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there on each pod, digest {digest}\n      {}",
         acknowledged.len(),

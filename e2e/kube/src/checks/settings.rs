@@ -10,7 +10,7 @@ use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::validation::set;
 use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::connect;
@@ -20,7 +20,7 @@ use crate::zke::{condition, pod_name};
 const WRITERS: usize = 4;
 
 /// Timeout for the kubelet to update the mounted ConfigMap, and for the server to reload it.
-pub(super) const BROUGHT_LIMIT: Duration = Duration::from_secs(180);
+pub(super) const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 
 /// Timeout for one response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -38,16 +38,16 @@ pub(super) fn settings_come_without_a_restart(context: &CheckContext<'_>) -> Res
         context,
         json!({ "maxClientCnxns": "77", "4lw.commands.whitelist": "conf,dirs,mntr,srvr" }),
     )?;
-    all_answer(context, "conf", "\nmaxClientCnxns=77\n")?;
-    all_answer(context, "dirs", "datadir_size")?;
-    all_answer(context, "ruok", "not in the whitelist")?;
+    wait_all_reply(context, "conf", "\nmaxClientCnxns=77\n")?;
+    wait_all_reply(context, "dirs", "datadir_size")?;
+    wait_all_reply(context, "ruok", "not in the whitelist")?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let brought = began.elapsed();
     ensure!(context.zke.instances()? == before, "a server was restarted");
 
     apply(context, json!({ "maxClientCnxns": "many" }))?;
     let message = refused(context)?;
-    all_answer(context, "conf", "\nmaxClientCnxns=77\n")?;
+    wait_all_reply(context, "conf", "\nmaxClientCnxns=77\n")?;
     load.wait_more(100, ANSWER_LIMIT)?;
     ensure!(
         context.zke.instances()? == before,
@@ -58,15 +58,15 @@ pub(super) fn settings_come_without_a_restart(context: &CheckContext<'_>) -> Res
         .zke
         .kubectl
         .apply(context.zke.namespace, &manifest())?;
-    all_answer(context, "conf", "\nmaxClientCnxns=60\n")?;
-    context.zke.wait_ready(context.progress, BROUGHT_LIMIT)?;
+    wait_all_reply(context, "conf", "\nmaxClientCnxns=60\n")?;
+    context.zke.wait_ready(context.progress, RELOAD_LIMIT)?;
     ensure!(
         context.zke.instances()? == before,
         "a server was restarted to heal"
     );
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     let digest = equal_digests(context)?;
     ensure!(
         gap <= GAP_LIMIT,
@@ -91,11 +91,11 @@ fn apply(context: &CheckContext<'_>, config: Value) -> Result<()> {
 }
 
 /// Waits until every server's reply to the four-letter command `word` contains `expected`.
-fn all_answer(context: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
+fn wait_all_reply(context: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
     for pod in context.zke.pods()? {
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
         let address = connect::pod(&pod, CLIENT_PORT)?;
-        wait_for(&what, BROUGHT_LIMIT, || {
+        wait_for(&what, RELOAD_LIMIT, || {
             let answer = ask(address, word).map_err(|error| format!("{error:#}"))?;
             answer.contains(expected).then_some(()).ok_or(answer)
         })?;
@@ -114,7 +114,7 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
 
 /// Waits until `Degraded` names the invalid setting and suggests a valid value. Returns its message.
 fn refused(context: &CheckContext<'_>) -> Result<String> {
-    wait_for("the refusal to be said", BROUGHT_LIMIT, || {
+    wait_for("the refusal to be said", RELOAD_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;
         let degraded = condition(&object, "Degraded").context("no condition");
         let degraded = degraded.map_err(|error| error.to_string())?;

@@ -21,7 +21,7 @@ use quorate_testkit::cluster::{foreign_kubeconfig, network};
 use quorate_testkit::progress::{PollResult, Progress};
 
 use super::operators::StoppedOperator;
-use super::{CheckContext, as_before};
+use super::{CheckContext, reset_ensemble};
 use crate::OPERATOR_NAMESPACE;
 
 /// Timeout for one stage of a check, such as moving three votes. Each step waits ten seconds for stable servers.
@@ -61,7 +61,7 @@ fn without_shared_operator(
         })?;
         check()
     })?;
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(summary)
 }
 

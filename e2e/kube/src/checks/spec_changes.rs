@@ -8,10 +8,10 @@ use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::observers::{with_observers, zones};
 use super::validation::set;
-use super::{CheckContext, as_before};
+use super::{CheckContext, reset_ensemble};
 use crate::load::Load;
 use crate::zke::{condition, is_true, pod_name, role};
 
@@ -34,23 +34,23 @@ const SPEC_CHANGES: [(u8, usize, &str); 7] = [
     (3, 2, "2000"),
 ];
 
-/// Applies each spec change and waits for it to converge. Calls `begun` after each apply, and `look` on every poll.
+/// Applies each spec change and waits for it to converge. Calls `after_apply` after each apply, and `on_poll` on every poll.
 pub(super) fn apply_all(
     context: &CheckContext<'_>,
-    mut begun: impl FnMut() -> Result<()>,
-    mut look: impl FnMut() -> Result<()>,
+    mut after_apply: impl FnMut() -> Result<()>,
+    mut on_poll: impl FnMut() -> Result<()>,
 ) -> Result<()> {
     let zones = zones(context)?;
     for (voters, observers, tick) in SPEC_CHANGES {
-        let wish = format!("{voters} voters, {observers} observers, tickTime {tick}");
-        context.progress.say(&wish);
+        let change = format!("{voters} voters, {observers} observers, tickTime {tick}");
+        context.progress.say(&change);
         let mut wanted = with_observers(&zones, observers)?;
         set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
         set(&mut wanted, "/spec/config", json!({ "tickTime": tick }))?;
         context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
-        begun().with_context(|| wish.clone())?;
+        after_apply().with_context(|| change.clone())?;
         wait_for("the wish", CONVERGENCE_TIMEOUT, || {
-            let looked = look().and_then(|()| state(context, usize::from(voters) + observers));
+            let looked = on_poll().and_then(|()| state(context, usize::from(voters) + observers));
             match looked.map_err(|error| format!("{error:#}"))? {
                 Convergence::True => Ok(Ok(())),
                 Convergence::NotYet(why) => Err(why),
@@ -58,7 +58,7 @@ pub(super) fn apply_all(
             }
         })
         .and_then(|found| found)
-        .with_context(|| wish.clone())?;
+        .with_context(|| change.clone())?;
     }
     Ok(())
 }
@@ -73,11 +73,11 @@ pub(super) fn under_load(
     let began = Instant::now();
     scenario()?;
     let took = began.elapsed();
-    as_before(context)?;
+    reset_ensemble(context)?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     Ok(format!(
         "all wishes came true in {:.0} s, longest write gap {:.2} s, {} acknowledged writes, all there, \
@@ -117,11 +117,11 @@ fn state(context: &CheckContext<'_>, pods_wanted: usize) -> Result<Convergence> 
     }
     let ready = condition(&object, "Ready");
     let current = object.pointer("/metadata/generation");
-    let as_wished = is_true(&object, "Ready")
+    let has_converged = is_true(&object, "Ready")
         && ready.and_then(|c| c.get("observedGeneration")) == current
         && pods.len() == pods_wanted;
     let why = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
-    Ok(if as_wished {
+    Ok(if has_converged {
         Convergence::True
     } else {
         Convergence::NotYet(format!("{} pods, {}", pods.len(), why.unwrap_or_default()))

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::CheckContext;
 use super::backups::{create_volume, on_volume};
 use super::context::is_terminating;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::observers::{with_observers, zones};
 use super::plugin::plugin;
 use super::validation::set;
@@ -57,7 +57,7 @@ pub(super) fn stopped_ensemble_keeps_its_data(context: &CheckContext<'_>) -> Res
         zke.patch(&json!({ "stopped": false }))?;
         context.wait_healthy(PODS)?;
         ensure_claims_kept()?;
-        check_all_there(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
+        check_writes_on_all_pods(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
         context.wait_condition("BackupHealthy", "UpToDate")?;
         let history = plugin(context, &["backup", "history", zke.name, "/kept"])?;
         let is_unbroken = history.contains("create") && !history.contains("are missing");

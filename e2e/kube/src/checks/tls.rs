@@ -42,7 +42,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(20);
 const RENEWED_LIMIT: Duration = Duration::from_secs(240);
 
 /// Polling interval for the certificates that the servers present.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Replaces the servers' certificate, and checks that no server restarts and a session on each server keeps its connection.
 pub(super) fn certificates_are_renewed(context: &CheckContext<'_>) -> Result<String> {
@@ -58,7 +58,7 @@ pub(super) fn certificates_are_renewed(context: &CheckContext<'_>) -> Result<Str
     zke.wait_ready(context.progress, READY_LIMIT)?;
     let trusted = client_trusting(&authorities(&zke)?)?;
     work_through_the_service(&zke, &trusted)?;
-    let before = shown_by_all(&zke, &trusted)?;
+    let before = common_certificate(&zke, &trusted)?;
     let instances = zke.instances()?;
     let mut held = hold(&zke, &trusted)?;
     let took = replace(&zke, &trusted, &before, &mut held)?;
@@ -142,7 +142,11 @@ fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Resul
 }
 
 /// Returns the leaf certificate that the server at `address` presents for the server name `name`.
-fn shown(address: SocketAddr, name: &str, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
+fn presented_certificate(
+    address: SocketAddr,
+    name: &str,
+    trusted: &Arc<ClientConfig>,
+) -> Result<Vec<u8>> {
     let name = ServerName::try_from(name.to_owned())?;
     let mut tls = ClientConnection::new(Arc::clone(trusted), name)?;
     let mut socket = TcpStream::connect_timeout(&address, SESSION)?;
@@ -157,12 +161,12 @@ fn shown(address: SocketAddr, name: &str, trusted: &Arc<ClientConfig>) -> Result
 }
 
 /// Checks that all servers present the same certificate on the TLS client port and the election port, and returns it.
-fn shown_by_all(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
+fn common_certificate(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     for pod in zke.pods()? {
         for port in [SECURE_PORT, ELECTION_PORT] {
             let address = connect::pod(&pod, port)?;
-            let shown = shown(address, &host(zke, &pod), trusted);
+            let shown = presented_certificate(address, &host(zke, &pod), trusted);
             all.push(shown.with_context(|| format!("{} on port {port}", pod_name(&pod)))?);
         }
     }
@@ -202,12 +206,12 @@ fn replace(
     zke.kubectl
         .run(&["delete", "secret", SECRET, "--namespace", zke.namespace])?;
     wait_for("a new certificate on all servers", RENEWED_LIMIT, || {
-        std::thread::sleep(LOOK_PAUSE);
+        std::thread::sleep(POLL_PAUSE);
         for client in held.iter_mut() {
             let read = client.get("/tls", false);
             read.map_err(|error| format!("a session broke: {error}"))?;
         }
-        match shown_by_all(zke, trusted) {
+        match common_certificate(zke, trusted) {
             Ok(shown) if shown != before => Ok(()),
             Ok(_) => Err("they show the old one".to_owned()),
             Err(error) => Err(format!("{error:#}")),

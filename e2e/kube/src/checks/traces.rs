@@ -18,7 +18,7 @@ use crate::zke::pod_name;
 use crate::{connect, repository_file};
 
 /// Timeout for spans from all components to arrive. Spans are exported every few seconds.
-const COME_LIMIT: Duration = Duration::from_secs(60);
+const ARRIVAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Configures a trace collector for the servers and the operator, and waits for spans from each of them.
 pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
@@ -44,8 +44,8 @@ pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
     let mut spans = Vec::new();
     let figures = under_load(context, "/traces", || {
         let wanted = wanted(context)?;
-        ask_each(context)?;
-        let come = collector.wait_until(COME_LIMIT, |spans| wanted.is_subset(&reported(spans)));
+        request_from_each_server(context)?;
+        let come = collector.wait_until(ARRIVAL_LIMIT, |spans| wanted.is_subset(&reported(spans)));
         let come = runtime.block_on(come).map_err(|spans| reported(&spans));
         spans = come.map_err(|reported| anyhow!("{reported:?} came, not {wanted:?}"))?;
         Ok(())
@@ -64,9 +64,9 @@ pub(super) fn traces_come(context: &CheckContext<'_>) -> Result<String> {
 
 /// Sends a request to every server. A server traces only its own clients' requests, and the writers may all be connected
 /// elsewhere.
-fn ask_each(context: &CheckContext<'_>) -> Result<()> {
+fn request_from_each_server(context: &CheckContext<'_>) -> Result<()> {
     for pod in context.zke.pods()? {
-        let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
+        let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, ARRIVAL_LIMIT)?;
         client.children("/")?;
         client.close()?;
     }

@@ -57,7 +57,7 @@ pub(super) fn refused_with_a_remedy(context: &CheckContext<'_>) -> Result<String
                         case.says
                     );
                 }
-                messages.push(format!("{}: {}", case.name, said(&text)));
+                messages.push(format!("{}: {}", case.name, rejection_reason(&text)));
             }
         }
     }
@@ -79,7 +79,7 @@ pub(super) fn set(manifest: &mut Value, pointer: &str, value: Value) -> Result<(
 }
 
 /// Extracts the reason from a kubectl error, without the rejected object that precedes it.
-fn said(text: &str) -> &str {
+fn rejection_reason(text: &str) -> &str {
     let line = text.lines().last().unwrap_or(text);
     let marks = [
         "strict decoding error",

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::{admin, wait_for};
 
 use super::clients::equal_digests;
-use super::faults::{check_all_there, wait_replaced};
+use super::faults::{check_writes_on_all_pods, wait_replaced};
 use super::{ADMIN_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::load::Load;
@@ -16,7 +16,7 @@ use crate::zke::{self, pod_name};
 const WRITERS: usize = 4;
 
 /// Number of acknowledged writes to wait for before and after each volume loss.
-const WARM: usize = 200;
+const WARM_UP_WRITES: usize = 200;
 
 /// Timeout for Kubernetes to create a new volume and pod.
 const REPLACED_LIMIT: Duration = Duration::from_secs(120);
@@ -47,7 +47,7 @@ pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<
     ensure!(leaders > 0, "no leader lost its volume");
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     Ok(format!(
         "{} acknowledged writes, all there on each pod, digest {digest}\n      {}",
         acknowledged.len(),
@@ -67,7 +67,7 @@ pub(super) fn lose_volume(
     pod: &str,
     volume: &str,
 ) -> Result<String> {
-    load.wait_more(WARM, GAP_LIMIT * 4)?;
+    load.wait_more(WARM_UP_WRITES, GAP_LIMIT * 4)?;
     let (kubectl, namespace) = (context.zke.kubectl, context.zke.namespace);
     let claim = format!("{volume}-{pod}");
     let before = [uid(context, "pvc", &claim)?, uid(context, "pod", pod)?];
@@ -93,7 +93,7 @@ pub(super) fn lose_volume(
     wait_replaced(context, &[pod.to_owned()], &before.into())?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let healed = began.elapsed();
-    load.wait_more(WARM, GAP_LIMIT * 4)?;
+    load.wait_more(WARM_UP_WRITES, GAP_LIMIT * 4)?;
     let gap = load.longest_gap_since(began);
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
     same_members(context)?;

@@ -9,7 +9,7 @@ use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::Kubectl;
@@ -28,7 +28,7 @@ pub(super) const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-cl
 const WRITERS: usize = 2;
 
 /// Number of acknowledged writes to wait for before and after the expansion.
-const WARM: usize = 100;
+const WARM_UP_WRITES: usize = 100;
 
 /// Timeout for the operator to report that the volumes cannot be expanded.
 const REFUSED_LIMIT: Duration = Duration::from_secs(60);
@@ -58,7 +58,7 @@ pub(super) fn volumes_grow(context: &CheckContext<'_>) -> Result<String> {
     let before = context.zke.instances()?;
     let (old_set, _) = voter_set(&context)?;
     let load = Load::start(context.service()?, "/grows", WRITERS)?;
-    load.wait_more(WARM, GAP_LIMIT * 5)?;
+    load.wait_more(WARM_UP_WRITES, GAP_LIMIT * 5)?;
     let began = Instant::now();
     apply(&context, "2Gi")?;
     refused(&context)?;
@@ -68,10 +68,10 @@ pub(super) fn volumes_grow(context: &CheckContext<'_>) -> Result<String> {
     let at_once = grown(&context)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let took = allowed.elapsed();
-    load.wait_more(WARM, GAP_LIMIT * 5)?;
+    load.wait_more(WARM_UP_WRITES, GAP_LIMIT * 5)?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
-    check_all_there(&context, &acknowledged)?;
+    check_writes_on_all_pods(&context, &acknowledged)?;
     let digest = equal_digests(&context)?;
     let after = context.zke.instances()?;
     ensure!(

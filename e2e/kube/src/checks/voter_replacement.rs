@@ -9,10 +9,10 @@ use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::check_writes_on_all_pods;
 use super::node_loss::{ensure_own_cluster, victim};
 use super::validation::set;
-use super::{CLIENT_PORT, CheckContext, READY_LIMIT, as_before, manifest};
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest, reset_ensemble};
 use crate::connect;
 use crate::load::Load;
 use crate::zke::{condition, pod_name};
@@ -20,7 +20,7 @@ use crate::zke::{condition, pod_name};
 const WRITERS: usize = 2;
 
 /// Number of acknowledged writes to wait for before and after each membership change.
-const WARM: usize = 200;
+const WARM_UP_WRITES: usize = 200;
 
 /// Timeout for the replacement: the node grace period (up to about 50 s), one minute of `replaceUnavailableAfter`, and
 /// the startup of the new server.
@@ -52,31 +52,31 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
         .find(|pod| !on_node(pod))
         .context("a voter on another node")?;
     let load = Load::start(connect::pod(survivor, CLIENT_PORT)?, "/replaced", WRITERS)?;
-    load.wait_more(WARM, Duration::from_secs(20))?;
+    load.wait_more(WARM_UP_WRITES, Duration::from_secs(20))?;
     let began = Instant::now();
     let gone = node_outage::NodeOutage::new(context.layout, &node)?;
     let others: Vec<u64> = (1..=4).filter(|other| *other != id + 1).collect();
-    members(context, &others)?;
+    wait_voters(context, &others)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let replaced = began.elapsed();
-    says_so(context)?;
-    load.wait_more(WARM, Duration::from_secs(20))?;
+    check_replacement_reported(context)?;
+    load.wait_more(WARM_UP_WRITES, Duration::from_secs(20))?;
     let back = Instant::now();
     gone.comes_back()?;
-    members(context, &[1, 2, 3])?;
+    wait_voters(context, &[1, 2, 3])?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for("the other pod to go", READY_LIMIT, || {
         let pods = context.zke.pods().map_err(|error| error.to_string())?.len();
         (pods == 3).then_some(()).ok_or(format!("{pods} pods"))
     })?;
     let returned = back.elapsed();
-    load.wait_more(WARM, Duration::from_secs(20))?;
+    load.wait_more(WARM_UP_WRITES, Duration::from_secs(20))?;
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
     let digest = equal_digests(context)?;
-    check_all_there(context, &acknowledged)?;
+    check_writes_on_all_pods(context, &acknowledged)?;
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-    as_before(context)?;
+    reset_ensemble(context)?;
     Ok(format!(
         "{pod} was replaced {:.0} s after its loss and had its vote again {:.0} s after its return, longest \
          write gap {:.2} s, {} acknowledged writes, all there, digest {digest}",
@@ -88,7 +88,7 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
 }
 
 /// Waits until `status.membership.voters` equals the server ids in `wanted`.
-fn members(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
+fn wait_voters(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
     wait_for("the members to change", REPLACED_LIMIT, || {
         let object = context.zke.get().map_err(|error| error.to_string())?;
         let found = object.pointer("/status/membership/voters").cloned();
@@ -99,7 +99,7 @@ fn members(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
 }
 
 /// Checks that `Degraded` reports `VoterReplaced`, and that the disruption budget allows the eviction of another voter.
-fn says_so(context: &CheckContext<'_>) -> Result<()> {
+fn check_replacement_reported(context: &CheckContext<'_>) -> Result<()> {
     let object = context.zke.get()?;
     let shown = |kind: &str, field: &str| {
         let value = condition(&object, kind).and_then(|c| c.get(field));

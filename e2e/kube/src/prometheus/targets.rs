@@ -13,7 +13,7 @@ use super::config::Job;
 use crate::Kubectl;
 
 /// Polling interval for the pods. Prometheus applies the updates of any service discovery at the same interval.
-const LOOK_PAUSE: Duration = Duration::from_secs(5);
+const POLL_PAUSE: Duration = Duration::from_secs(5);
 
 /// Interval at which the polling thread checks the stop flag.
 const STOP_PAUSE: Duration = Duration::from_millis(250);
@@ -32,13 +32,13 @@ impl Discovery {
     /// Writes the target files once, and starts a thread that keeps them up to date.
     pub(super) fn start(kubectl: Kubectl, jobs: Vec<Job>) -> Result<Self> {
         let mut written = vec![Value::Null; jobs.len()];
-        look(&kubectl, &jobs, &mut written)?;
+        refresh_targets(&kubectl, &jobs, &mut written)?;
         let stop = Arc::new(AtomicBool::new(false));
         let reported = Arc::clone(&stop);
         let looks = std::thread::spawn(move || {
             while pause(&reported) {
                 // Keep the last known targets while the API server is unavailable, as Kubernetes service discovery does.
-                if let Err(error) = look(&kubectl, &jobs, &mut written) {
+                if let Err(error) = refresh_targets(&kubectl, &jobs, &mut written) {
                     eprintln!("targets of Prometheus stay as they are: {error:#}");
                 }
             }
@@ -62,14 +62,14 @@ impl Drop for Discovery {
 /// Sleeps until the next poll is due. Returns false if `stop` is set.
 fn pause(stop: &AtomicBool) -> bool {
     let mut waited = Duration::ZERO;
-    while waited < LOOK_PAUSE && !stop.load(Ordering::Relaxed) {
+    while waited < POLL_PAUSE && !stop.load(Ordering::Relaxed) {
         std::thread::sleep(STOP_PAUSE);
         waited += STOP_PAUSE;
     }
     !stop.load(Ordering::Relaxed)
 }
 
-fn look(kubectl: &Kubectl, jobs: &[Job], written: &mut [Value]) -> Result<()> {
+fn refresh_targets(kubectl: &Kubectl, jobs: &[Job], written: &mut [Value]) -> Result<()> {
     for (job, written) in jobs.iter().zip(written) {
         let all = ["pods", "--all-namespaces", "--selector", &job.selector];
         let list = kubectl.get("default", &all)?;

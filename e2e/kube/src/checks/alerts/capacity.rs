@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use zk_wire::client::ErrorCode;
 
 use super::{AlertMonitor, MINUTE};
-use crate::checks::broken_pods::{ExpectedCondition, wait_said};
+use crate::checks::broken_pods::{ExpectedCondition, wait_reported};
 use crate::checks::clients::equal_digests;
 use crate::checks::faults::replace;
 use crate::checks::plugin::plugin;
@@ -220,9 +220,12 @@ fn wait_degraded(
         reason,
         words,
     };
-    context
-        .progress
-        .say(wait_said(&context.zke, &expected, MINUTE, Instant::now())?);
+    context.progress.say(wait_reported(
+        &context.zke,
+        &expected,
+        MINUTE,
+        Instant::now(),
+    )?);
     Ok(())
 }
 

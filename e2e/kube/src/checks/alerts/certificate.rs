@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quorate_testkit::pki::Authority;
 use serde_json::{Value, json};
 
-use super::{AlertMonitor, nothing_lost};
+use super::{AlertMonitor, check_no_write_lost};
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, READY_LIMIT, manifest};
 use crate::load::Load;
@@ -79,8 +79,8 @@ pub(in crate::checks) fn certificate_expires(context: &CheckContext<'_>) -> Resu
         context.zke.instances()? == instances,
         "servers were restarted for it: {instances:?}"
     );
-    let writes = nothing_lost(context, load)?;
-    watch.nothing_but(&["ZkCertificateExpiring", "ZkeDegraded"])?;
+    let writes = check_no_write_lost(context, load)?;
+    watch.check_fired_only(&["ZkCertificateExpiring", "ZkeDegraded"])?;
     kubectl.run(&["delete", "zke", ENSEMBLE, "--namespace", namespace])?;
     Ok(format!(
         "ZkCertificateExpiring fired {:.0} s after it was first seen, and ended {:.0} s after the renewal, \

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use quorate_testkit::cluster::foreign_kubeconfig;
 
-use super::{AlertMonitor, MINUTE, kill_server, nothing_lost};
+use super::{AlertMonitor, MINUTE, check_no_write_lost, kill_server};
 use crate::checks::CheckContext;
 use crate::load::Load;
 
@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_secs(120);
 const WINDOW: Duration = Duration::from_secs(15 * 60);
 
 /// Number of writes between two leader kills.
-const BETWEEN: usize = 200;
+const WRITES_BETWEEN: usize = 200;
 
 /// Checks that `ZkElectionChurn` fires after four leader kills, and resolves once the kills have left the rule's window.
 pub(in crate::checks) fn leaders_die(context: &CheckContext<'_>) -> Result<String> {
@@ -33,7 +33,7 @@ pub(in crate::checks) fn leaders_die(context: &CheckContext<'_>) -> Result<Strin
     let churn = watch.expected("ZkElectionChurn", "warning", &[]);
     let mut last = Instant::now();
     for kill in 0..KILLS {
-        load.wait_more(BETWEEN, MINUTE)?;
+        load.wait_more(WRITES_BETWEEN, MINUTE)?;
         std::thread::sleep(if kill == 0 {
             Duration::ZERO
         } else {
@@ -44,9 +44,9 @@ pub(in crate::checks) fn leaders_die(context: &CheckContext<'_>) -> Result<Strin
         kill_server(context, &leader)?;
     }
     let fired = watch.fires(&churn, last, Duration::ZERO)?;
-    let writes = nothing_lost(context, load)?;
+    let writes = check_no_write_lost(context, load)?;
     let ended = watch.ends(&churn, last, watch.scale.interval(WINDOW))?;
-    watch.nothing_but(&["ZkElectionChurn"])?;
+    watch.check_fired_only(&["ZkElectionChurn"])?;
     Ok(format!(
         "{KILLS} leaders died, ZkElectionChurn fired {:.0} s after the last and ended {:.0} s after it; \
          {writes}",

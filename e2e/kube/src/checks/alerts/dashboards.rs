@@ -9,10 +9,10 @@ use quorate_testkit::cluster::foreign_kubeconfig;
 use quorate_testkit::peers::{Client, wait_for};
 use serde_json::{Value, json};
 
-use super::{AlertMonitor, MINUTE, kill_server, nothing_lost};
+use super::{AlertMonitor, MINUTE, check_no_write_lost, kill_server};
 use crate::checks::observers::{with_observers, zones};
 use crate::checks::validation::set;
-use crate::checks::{CheckContext, as_before, backups, sites, tenants};
+use crate::checks::{CheckContext, backups, reset_ensemble, sites, tenants};
 use crate::load::Load;
 use crate::monitoring::{self, dashboards};
 use crate::prometheus::Sample;
@@ -27,7 +27,7 @@ const WORK_LIMIT: Duration = Duration::from_secs(420);
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
 
 /// Polling interval for the queries.
-const LOOK_PAUSE: Duration = Duration::from_secs(2);
+const POLL_PAUSE: Duration = Duration::from_secs(2);
 
 /// The `maxClientCnxns` setting: maximum connections per client address on each server.
 const CONNECTIONS_MAX: usize = 10;
@@ -85,15 +85,15 @@ pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Res
     let policy = json!({ "clientFrom": [labels] });
     set(&mut refused, "/spec/networkPolicy", policy)?;
     apply(&refused)?;
-    look_until(&watch, &mut open, MINUTE, |_| degraded(context)).context("a refused spec")?;
+    poll_until(&watch, &mut open, MINUTE, |_| degraded(context)).context("a refused spec")?;
     apply(&wanted)?;
     until_ready(&watch, &mut open)?;
     kill_server(context, &context.zke.leader_pod()?)?;
     until_ready(&watch, &mut open).context("the loss of the leader")?;
-    crowd(context.service()?)?;
+    exceed_connection_limit(context.service()?)?;
     with_tenant_and_sites(&watch, &mut open)?;
-    let writes = nothing_lost(context, load)?;
-    as_before(context)?;
+    let writes = check_no_write_lost(context, load)?;
+    reset_ensemble(context)?;
     ensure!(
         open.is_empty(),
         "no answer to {} of {all} queries:\n{}",
@@ -125,8 +125,8 @@ fn paused_with_a_backup(
         zke.kubectl.apply(zke.namespace, &paused)?;
         let both = "zke_waiting and on (ensemble) zke_backup_archived_at_seconds";
         let scraped = |_: &[Query]| Ok(!watch.prometheus.query(both)?.is_empty());
-        look_until(watch, open, SEEN_LIMIT, scraped).context("a paused restart and a backup")?;
-        look(|expression| watch.prometheus.query(expression), open)?;
+        poll_until(watch, open, SEEN_LIMIT, scraped).context("a paused restart and a backup")?;
+        drop_answered(|expression| watch.prometheus.query(expression), open)?;
         zke.kubectl.apply(zke.namespace, wanted).map(drop)
     })
 }
@@ -138,7 +138,7 @@ fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Res
         sites::standby::with_small_standby(watch.context, |standby| {
             open.extend(queries(standby)?.into_iter().filter(Query::is_about_sites));
             let last = Instant::now();
-            look_until(watch, open, SEEN_LIMIT + MINUTE, |open| {
+            poll_until(watch, open, SEEN_LIMIT + MINUTE, |open| {
                 Ok(open.is_empty() || last.elapsed() > SEEN_LIMIT)
             })
         })
@@ -191,7 +191,7 @@ fn reported(open: &[Query]) -> String {
 
 /// Polls the unanswered queries until the ensemble is ready for its current generation.
 fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
-    look_until(watch, open, WORK_LIMIT, |_| {
+    poll_until(watch, open, WORK_LIMIT, |_| {
         let object = watch.context.zke.get()?;
         let ready = condition(&object, "Ready").context("no condition Ready")?;
         Ok(ready.get("status") == Some(&json!("True"))
@@ -207,7 +207,7 @@ fn degraded(context: &CheckContext<'_>) -> Result<bool> {
 }
 
 /// Polls the unanswered queries in `open` until `is_done` returns true for the remaining queries.
-fn look_until(
+fn poll_until(
     watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
     limit: Duration,
@@ -215,17 +215,17 @@ fn look_until(
 ) -> Result<()> {
     wait_for("the work to be done", limit, || {
         let text = |error: anyhow::Error| format!("{error:#}");
-        look(|expression| watch.prometheus.query(expression), open).map_err(text)?;
+        drop_answered(|expression| watch.prometheus.query(expression), open).map_err(text)?;
         if is_done(open).map_err(text)? {
             return Ok(());
         }
-        std::thread::sleep(LOOK_PAUSE);
+        std::thread::sleep(POLL_PAUSE);
         Err(format!("no answer yet to\n{}", reported(open)))
     })
 }
 
 /// Runs each query in `open`, and removes the queries that return a number. Stops at the first error, and keeps the rest.
-fn look(ask: impl Fn(&str) -> Result<Vec<Sample>>, open: &mut Vec<Query>) -> Result<()> {
+fn drop_answered(ask: impl Fn(&str) -> Result<Vec<Sample>>, open: &mut Vec<Query>) -> Result<()> {
     let mut failure = None;
     open.retain(|query| {
         if failure.is_some() {
@@ -243,7 +243,7 @@ fn look(ask: impl Fn(&str) -> Result<Vec<Sample>>, open: &mut Vec<Query>) -> Res
 }
 
 /// Opens more connections than `maxClientCnxns` allows. Checks that some are refused, and that the accepted connections can read.
-fn crowd(address: SocketAddr) -> Result<()> {
+fn exceed_connection_limit(address: SocketAddr) -> Result<()> {
     let opened: Vec<_> = (0..CROWD)
         .filter_map(|_| Client::connect(address, SESSION).ok())
         .collect();
@@ -289,7 +289,7 @@ mod tests {
             "a" => Ok(sample(1.0)),
             _ => bail!("no answer"),
         };
-        let why = look(ask, &mut open).unwrap_err();
+        let why = drop_answered(ask, &mut open).unwrap_err();
         assert_eq!(format!("{why:#}"), "here: no answer");
         assert_eq!(left(&open), ["b", "c"]);
     }
@@ -302,7 +302,7 @@ mod tests {
             "b" => Ok(sample(f64::NAN)),
             _ => Ok(sample(0.0)),
         };
-        look(ask, &mut open).unwrap();
+        drop_answered(ask, &mut open).unwrap();
         assert_eq!(left(&open), ["a", "b"]);
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::cluster::foreign_kubeconfig;
 
-use super::{AlertMonitor, nothing_lost};
+use super::{AlertMonitor, check_no_write_lost};
 use crate::checks::faults::replace;
 use crate::checks::{CheckContext, volume_loss};
 use crate::load::Load;
@@ -53,7 +53,7 @@ pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String
     let emptied = Instant::now();
     small.free()?;
     let ended = watch.ends(&full, emptied, Duration::ZERO)?;
-    watch.nothing_but(&["ZkDiskWillFill", "ZkCapacityLow"])?;
+    watch.check_fired_only(&["ZkDiskWillFill", "ZkCapacityLow"])?;
     // Query `ALERTS` directly, so that even a pending `ZkCapacityLow` alert for another pod fails the check.
     let of_others =
         format!(r#"count_over_time(ALERTS{{alertname="ZkCapacityLow", pod!="{victim}"}}[1h])"#);
@@ -65,7 +65,7 @@ pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String
     drop(small);
     // The data that the tmpfs was hiding is stale by now, so delete the volume instead of reusing it.
     volume_loss::lose(context, &load, &victim)?;
-    let writes = nothing_lost(context, load)?;
+    let writes = check_no_write_lost(context, load)?;
     Ok(format!(
         "the disk of {victim} was filled: ZkDiskWillFill fired after {:.0} s and ended {:.0} s after there was \
          room; {writes}",

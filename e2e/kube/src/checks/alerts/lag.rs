@@ -7,9 +7,9 @@ use quorate_testkit::cluster::foreign_kubeconfig;
 use quorate_testkit::cluster::throttle::PodThrottle;
 use serde_json::Value;
 
-use super::{AlertMonitor, ExpectedAlert, node, nothing_lost, pod};
+use super::{AlertMonitor, ExpectedAlert, check_no_write_lost, node, pod};
 use crate::checks::observers::{with_observers, zones};
-use crate::checks::{CheckContext, READY_LIMIT, as_before};
+use crate::checks::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
 use crate::zke::{pod_name, role};
 
@@ -31,7 +31,7 @@ const OBSERVER_FOR: Duration = Duration::from_secs(5 * 60);
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2 * 60);
 
 /// Alerts that are allowed to fire. A member that is repeatedly disconnected also counts as unavailable.
-const ALONG: [&str; 4] = [
+const ALLOWED_ALERTS: [&str; 4] = [
     "ZkVoterSyncLag",
     "ZkObserverSyncLag",
     "ZkQuorumAtRisk",
@@ -49,14 +49,14 @@ pub(in crate::checks) fn networks_are_slow(context: &CheckContext<'_>) -> Result
     let watch = AlertMonitor::start(context)?;
     let load = Load::start_with(context.service()?, "/slow", WRITERS, DATA_LEN)?;
     let leader = context.zke.leader_pod()?;
-    let follower = chosen(context, |pod| {
+    let follower = find_pod(context, |pod| {
         role(pod) == Some("voter") && pod_name(pod) != leader
     })?;
-    let observer = chosen(context, |pod| role(pod) == Some("observer"))?;
+    let observer = find_pod(context, |pod| role(pod) == Some("observer"))?;
     let from = Instant::now();
     let slow = [slow(context, &follower)?, slow(context, &observer)?];
-    let voter_lags = about(&watch, "ZkVoterSyncLag", &follower)?;
-    let observer_lags = about(&watch, "ZkObserverSyncLag", &observer)?;
+    let voter_lags = expected_lag_alert(&watch, "ZkVoterSyncLag", &follower)?;
+    let observer_lags = expected_lag_alert(&watch, "ZkObserverSyncLag", &observer)?;
     let window = watch.scale.interval(WINDOW);
     let voter_fired = watch.fires(&voter_lags, from, window + watch.scale.wait(VOTER_FOR))?;
     let observer_fired = watch.fires(
@@ -68,9 +68,9 @@ pub(in crate::checks) fn networks_are_slow(context: &CheckContext<'_>) -> Result
     drop(slow);
     let observer_ended = watch.ends(&observer_lags, good, CATCH_UP_LIMIT + window)?;
     let voter_ended = watch.ends(&voter_lags, good, CATCH_UP_LIMIT + window)?;
-    let writes = nothing_lost(context, load)?;
-    watch.nothing_but(&ALONG)?;
-    as_before(context)?;
+    let writes = check_no_write_lost(context, load)?;
+    watch.check_fired_only(&ALLOWED_ALERTS)?;
+    reset_ensemble(context)?;
     Ok(format!(
         "{RATE} to {follower}: ZkVoterSyncLag fired after {:.0} s and ended after {:.0} s; to {observer}: \
          ZkObserverSyncLag fired after {:.0} s and ended after {:.0} s; {writes}",
@@ -81,7 +81,7 @@ pub(in crate::checks) fn networks_are_slow(context: &CheckContext<'_>) -> Result
     ))
 }
 
-fn chosen(context: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
+fn find_pod(context: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
     let pods = context.zke.pods()?;
     let found = pods.iter().find(|pod| which(pod));
     Ok(pod_name(found.context("no such pod")?))
@@ -99,7 +99,11 @@ pub(in crate::checks) fn slow(context: &CheckContext<'_>, name: &str) -> Result<
 }
 
 /// Returns the expected warning `alert`, with the member, pod and zone labels of the pod `name`.
-fn about(watch: &AlertMonitor<'_>, alert: &'static str, name: &str) -> Result<ExpectedAlert> {
+fn expected_lag_alert(
+    watch: &AlertMonitor<'_>,
+    alert: &'static str,
+    name: &str,
+) -> Result<ExpectedAlert> {
     let members = watch.prometheus.query(&format!(
         "zke_member_info{} and on (pod) zke_member_info{{pod=\"{name}\"}}",
         watch.selector()

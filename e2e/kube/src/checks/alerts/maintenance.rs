@@ -7,11 +7,11 @@ use anyhow::{Context, Result};
 use quorate_testkit::shell;
 use serde_json::json;
 
-use super::{AlertMonitor, nothing_lost};
+use super::{AlertMonitor, check_no_write_lost};
 use crate::binary;
 use crate::checks::observers::{Zones, with_observers, zones};
 use crate::checks::validation::set;
-use crate::checks::{CheckContext, READY_LIMIT, as_before};
+use crate::checks::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
 use crate::zke::{pod_name, role};
 
@@ -25,7 +25,7 @@ const WORK_TIME: Duration = Duration::from_secs(30 * 60);
 const DONE_LIMIT: Duration = Duration::from_secs(420);
 
 /// Number of writes between two maintenance operations.
-const BETWEEN: usize = 100;
+const WRITES_BETWEEN: usize = 100;
 
 /// Initial number of voters and observers.
 const BEFORE: (u8, usize) = (3, 3);
@@ -36,12 +36,12 @@ const SIZES: [(u8, usize); 4] = [(5, 3), (5, 6), (3, 6), BEFORE];
 /// Repeatedly scales and restarts the ensemble and transfers the leadership, and checks that no alert fires.
 pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
-    size(context, &zones, BEFORE, 0)?;
+    scale_and_restart(context, &zones, BEFORE, 0)?;
     let watch = AlertMonitor::start(context)?;
     let load = Load::start(context.service()?, "/planned", WRITERS)?;
     let began = Instant::now();
     let mut rounds = 0;
-    let mut passed_on = 0;
+    let mut transfers = 0;
     for sizes in SIZES.iter().cycle() {
         if rounds >= SIZES.len() && began.elapsed() >= watch.scale.wait(WORK_TIME) {
             break;
@@ -49,18 +49,18 @@ pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Re
         rounds += 1;
         let name = format!("round {rounds}, {sizes:?}");
         context.progress.say(&name);
-        size(context, &zones, *sizes, rounds).with_context(|| name.clone())?;
-        load.wait_more(BETWEEN, DONE_LIMIT)?;
-        passed_on += transfer_leadership(context).with_context(|| name.clone())?;
-        load.wait_more(BETWEEN, DONE_LIMIT)?;
-        watch.nothing_at_all().context(name)?;
+        scale_and_restart(context, &zones, *sizes, rounds).with_context(|| name.clone())?;
+        load.wait_more(WRITES_BETWEEN, DONE_LIMIT)?;
+        transfers += transfer_leadership(context).with_context(|| name.clone())?;
+        load.wait_more(WRITES_BETWEEN, DONE_LIMIT)?;
+        watch.check_none_fired().context(name)?;
     }
     let gap = load.longest_gap_since(began);
-    let writes = nothing_lost(context, load)?;
-    watch.nothing_at_all()?;
-    as_before(context)?;
+    let writes = check_no_write_lost(context, load)?;
+    watch.check_none_fired()?;
+    reset_ensemble(context)?;
     Ok(format!(
-        "{rounds} changes of the number of servers with a restart of all of them each, and {passed_on} leads that \
+        "{rounds} changes of the number of servers with a restart of all of them each, and {transfers} leads that \
          were passed on, in {:.0} s: no alert; longest write gap {:.2} s; {writes}",
         began.elapsed().as_secs_f32(),
         gap.as_secs_f32()
@@ -68,7 +68,7 @@ pub(in crate::checks) fn planned_work_is_quiet(context: &CheckContext<'_>) -> Re
 }
 
 /// Scales to the given numbers of voters and observers, and changes their pod templates to trigger a rolling restart.
-fn size(
+fn scale_and_restart(
     context: &CheckContext<'_>,
     zones: &Zones,
     (voters, observers): (u8, usize),

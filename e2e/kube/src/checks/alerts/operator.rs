@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use super::{AlertMonitor, ExpectedAlert, nothing_lost};
+use super::{AlertMonitor, ExpectedAlert, check_no_write_lost};
 use crate::checks::operators::StoppedOperator;
 use crate::checks::{CheckContext, READY_LIMIT};
 use crate::load::Load;
@@ -19,7 +19,7 @@ const ABSENT_FOR: Duration = Duration::from_secs(600);
 pub(in crate::checks) fn operators_are_gone(context: &CheckContext<'_>) -> Result<String> {
     let watch = AlertMonitor::start(context)?;
     let load = Load::start(context.service()?, "/no-operator", WRITERS)?;
-    let absent = ExpectedAlert::of_all("ZkeOperatorAbsent", "warning");
+    let absent = ExpectedAlert::cluster_wide("ZkeOperatorAbsent", "warning");
     let gone = Instant::now();
     let stopped = StoppedOperator::new(context.zke.kubectl)?;
     let fired = watch.fires(&absent, gone, watch.scale.wait(ABSENT_FOR))?;
@@ -27,8 +27,8 @@ pub(in crate::checks) fn operators_are_gone(context: &CheckContext<'_>) -> Resul
     drop(stopped);
     let ended = watch.ends(&absent, back, Duration::ZERO)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
-    let writes = nothing_lost(context, load)?;
-    watch.nothing_but(&[])?;
+    let writes = check_no_write_lost(context, load)?;
+    watch.check_fired_only(&[])?;
     Ok(format!(
         "ZkeOperatorAbsent fired after {:.0} s and ended {:.0} s after operators were wanted again; {writes}",
         fired.as_secs_f32(),

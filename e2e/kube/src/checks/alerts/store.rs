@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{AlertMonitor, ExpectedAlert, MINUTE};
 use crate::checks::backups::{UPLOADED_LIMIT, begin, delete, in_s3, with_name};
-use crate::checks::broken_pods::{ExpectedCondition, wait_said};
+use crate::checks::broken_pods::{ExpectedCondition, wait_reported};
 use crate::checks::disaster_recovery::wait_proven;
 use crate::checks::faults::check_writes;
 use crate::checks::plugin::plugin;
@@ -90,7 +90,7 @@ pub(in crate::checks) fn stores_fail(context: &CheckContext<'_>) -> Result<Strin
         "all alerts ended within {:.0} s",
         repaired.elapsed().as_secs_f32()
     ));
-    watch.nothing_but(&["ZkBackupFailing"])?;
+    watch.check_fired_only(&["ZkBackupFailing"])?;
     reported.extend(locks.map(LibraryClients::finish).transpose()?);
     reported.extend(concurrently(cases, |case| case.has_caught_up(context))?);
     Ok(reported.join("\n      "))
@@ -144,7 +144,7 @@ impl<'a> Case<'a> {
             reason: "BackupFailed",
             words: &["s3://backups/"],
         };
-        let said = wait_said(&self.zke, &said, MINUTE, Instant::now())?;
+        let said = wait_reported(&self.zke, &said, MINUTE, Instant::now())?;
         Ok(format!("{:?}: {said}", self.fault))
     }
 

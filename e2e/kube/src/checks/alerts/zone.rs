@@ -8,10 +8,10 @@ use quorate_testkit::cluster::{Node, network};
 use quorate_testkit::peers::wait_for;
 use serde_json::Value;
 
-use super::{AlertMonitor, nothing_lost};
+use super::{AlertMonitor, check_no_write_lost};
 use crate::checks::node_loss::{ensure_own_cluster, victim, wait_nodes_recovered};
 use crate::checks::observers::{with_observers, zones};
-use crate::checks::{CheckContext, READY_LIMIT, as_before};
+use crate::checks::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
 use crate::zke::condition;
 
@@ -23,7 +23,7 @@ const AT_RISK_FOR: Duration = Duration::from_secs(300);
 const ZONE_EMPTY_FOR: Duration = Duration::from_secs(600);
 
 /// Alerts that are allowed to fire during a zone outage.
-const ALONG: [&str; 2] = ["ZkQuorumAtRisk", "ZkObserverZoneEmpty"];
+const ALLOWED_ALERTS: [&str; 2] = ["ZkQuorumAtRisk", "ZkObserverZoneEmpty"];
 
 /// A node that is disconnected from the network. Dropping it reconnects the node.
 struct IsolatedNode(Node);
@@ -58,11 +58,11 @@ pub(in crate::checks) fn zone_is_cut(context: &CheckContext<'_>) -> Result<Strin
     drop(cut);
     let risk_ended = watch.ends(&at_risk, back, Duration::ZERO)?;
     let empty_ended = watch.ends(&empty, back, Duration::ZERO)?;
-    let writes = nothing_lost(context, load)?;
-    watch.nothing_but(&ALONG)?;
-    as_before(context)?;
+    let writes = check_no_write_lost(context, load)?;
+    watch.check_fired_only(&ALLOWED_ALERTS)?;
+    reset_ensemble(context)?;
     wait_nodes_recovered(context)?;
-    spread_again(context, &voter)?;
+    restore_zone_spread(context, &voter)?;
     Ok(format!(
         "the leader's zone {zone} was cut off: ZkQuorumAtRisk fired after {:.0} s and ended {:.0} s after it was \
          back, ZkObserverZoneEmpty {:.0} s and {:.0} s; {writes}",
@@ -75,7 +75,7 @@ pub(in crate::checks) fn zone_is_cut(context: &CheckContext<'_>) -> Result<Strin
 
 /// Recreates the pod `voter`, so that each zone has a voter again. Kubernetes evicts the pod after five minutes of a node outage.
 /// Its volume is not zonal, so it may have moved to another zone, which would fire an alert in later checks.
-fn spread_again(context: &CheckContext<'_>, voter: &str) -> Result<()> {
+fn restore_zone_spread(context: &CheckContext<'_>, voter: &str) -> Result<()> {
     let zke = &context.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
     wait_for("a voter in each zone", READY_LIMIT, || {

@@ -95,7 +95,7 @@ fn kill(context: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
 ///
 /// A leader killed during a membership change leaves one voter of three. The resulting pause lasts until Kubernetes has restarted
 /// the pod, so it is reported but has no limit.
-pub(super) fn judge(pauses: &[Range<Instant>], kills: &[Kill]) -> Result<String> {
+pub(super) fn check_pauses(pauses: &[Range<Instant>], kills: &[Kill]) -> Result<String> {
     let mut longest = Duration::ZERO;
     let mut after_leaders = Vec::new();
     for kill in kills {
@@ -146,13 +146,13 @@ mod tests {
         };
         let kills = [kill(10, None), kill(40, Some("zookeeper-1"))];
 
-        let said = judge(&[span(11, 15), span(42, 51)], &kills).unwrap();
+        let said = check_pauses(&[span(11, 15), span(42, 51)], &kills).unwrap();
         assert_eq!(
             said,
             "at most 4000 ms apart, and after the kills of leaders 9000 ms (zookeeper-1)"
         );
         for too_long in [span(11, 16), span(34, 40), span(44, 50)] {
-            assert!(judge(&[too_long], &kills).is_err());
+            assert!(check_pauses(&[too_long], &kills).is_err());
         }
     }
 }

@@ -10,7 +10,7 @@ use quorate_testkit::progress::PollResult;
 use serde_json::{Value, json};
 
 use super::{ensure_own_cluster, victim};
-use crate::checks::faults::check_all_there;
+use crate::checks::faults::check_writes_on_all_pods;
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, READY_LIMIT, manifest};
 use crate::connect;
@@ -51,7 +51,7 @@ pub(in crate::checks) fn replaces_a_zonal_volume(context: &CheckContext<'_>) -> 
         context.wait_condition("Ready", "False")?;
         let commands = follow_advice(context)?;
         let took = began.elapsed().as_secs_f32();
-        check_all_there(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
+        check_writes_on_all_pods(context, &BTreeMap::from([(path, b"data".to_vec())]))?;
         outage.comes_back()?;
         Ok(format!(
             "ready {took:.0} s after the loss, by: {}",
