@@ -27,7 +27,7 @@ const NOTICED_LIMIT: Duration = Duration::from_secs(90);
 /// Maximum allowed time without an acknowledged write. No server restarts in this check.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-/// Timeout and maximum response size of a status request.
+/// Timeout of a status request.
 const STATUS_LIMIT: Duration = Duration::from_secs(5);
 
 /// Length of the operator's key in bytes.

@@ -23,7 +23,7 @@ use crate::checks::validation::set;
 use crate::zke::Zke;
 use crate::{PreparedCluster, connect, ownership, prepare};
 
-/// The name and the server id of each site. The first one founds the ensemble, and the last one prefers to lead.
+/// The name and the server id of each site. The first site bootstraps the ensemble, and the last site has `preferLeader`.
 const SITES: [(&str, u8); 3] = [("north", 1), ("middle", 9), ("south", 17)];
 
 /// The delay between two sites, in each direction.
