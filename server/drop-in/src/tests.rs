@@ -17,7 +17,7 @@ fn translate(flavor: Flavor, pairs: &str) -> Result<(Setup, Vec<String>), String
     translated.map_err(|error| error.to_string())
 }
 
-/// Each row has variables, `=>`, and lines that they add to those of `base`.
+/// Checks a table whose rows have environment variables, `=>`, and the config lines that they add to those of `base`.
 #[track_caller]
 fn check_table(flavor: Flavor, base: &str, table: &str) {
     let before = translate(flavor, base).unwrap().0.lines;
@@ -31,7 +31,7 @@ fn check_table(flavor: Flavor, base: &str, table: &str) {
     }
 }
 
-/// Writes the files below `root`, and loads them as a server would.
+/// Writes the translated config files below `root`, and loads them as a server would.
 fn load(flavor: Flavor, pairs: &str, root: &Path) -> Settings {
     let (mut setup, _) = translate(flavor, pairs).unwrap();
     let moved = format!("={}/", root.display());

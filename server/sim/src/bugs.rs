@@ -27,7 +27,7 @@ const SEEDS_MAX: u64 = 4000;
 /// Number of seeds that the patched simulator must pass with all bugs turned off.
 const CLEAN_SEEDS: u64 = 100;
 
-/// The run in which a rule's invariant must be the first to fail, before the rule's own options.
+/// The command line of the run in which a bug's expected invariant must be the first to fail. The bug's own options are appended.
 const SHORT_RUN: &str = "run --seeds 20 --threads 1 --servers 3 --operation none --steps 6000";
 
 /// Returns the option that turns Keeper's extensions on for the bugs that need them, and off for all others. A change
@@ -95,7 +95,7 @@ fn find(workspace: &Workspace, name: &str, options: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks the `invariant` and `test` lines of a rule.
+/// Checks the `invariant` and `test` lines of a bug's rule file.
 fn check_expectations(workspace: &Workspace, rule: &Rule) -> Result<()> {
     let name = &rule.name;
     if let Some((invariant, options)) = &rule.invariant {

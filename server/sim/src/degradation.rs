@@ -185,7 +185,7 @@ impl World {
         }
     }
 
-    /// Starts a client's workload, and turns its invariants on if its path is healthy.
+    /// Starts a client's workload, and enables its invariants if the degradations are mild enough for it to stay connected.
     fn start_profile(&mut self, plan: &ClientPlan, conditions: &Conditions) {
         let ClientPlan { id, profile, .. } = *plan;
         if let Some(client) = self.clients.get_mut(&id) {
@@ -204,7 +204,7 @@ impl World {
         self.note(|| format!("client {id}: healthy {is_healthy}, {plan:?}"));
     }
 
-    /// Injects the incident. Unless it is permanent, all servers must serve again, and then their clients.
+    /// Injects the run's one failure. Unless it is permanent, all servers must serve again, and then their clients.
     fn survive_incident(&mut self, conditions: &Conditions, plans: &[ClientPlan]) -> CheckResult {
         let mut affected = self.inject_incident(conditions.incident);
         if affected.is_empty() {

@@ -113,7 +113,7 @@ impl World {
         let is_final = |path: &Path| path.extension().is_none_or(|ending| ending != "tmp");
         let mut intact = self.sids();
         intact.retain(|sid| durability.is_intact(*sid));
-        // An Apache member lets any leader overwrite its copy.
+        // Copies on Apache members do not count as safe, because such a member lets any leader overwrite its data.
         let mut keepers = intact.clone();
         keepers.retain(|sid| !self.cx.params.like_apache.contains(sid));
         let copies = self.durable_writes(&keepers, is_final);

@@ -5,7 +5,7 @@ use std::fmt;
 use zk_wire::client::keeper::{Batch, Part};
 use zk_wire::client::{OpCode, Request};
 
-/// The operations that Keeper's dialect adds. ZooKeeper has a check only inside a multi.
+/// The operations that Keeper's dialect adds. `check` counts, because ZooKeeper allows it only inside a multi.
 const OPERATIONS: [OpCode; 9] = [
     OpCode::Check,
     OpCode::FilteredList,
@@ -33,9 +33,9 @@ pub struct KeeperCounts {
     pub multi_reads_refused: u64,
     /// Number of writes that were sent before the epoch in which they were committed.
     pub writes_across_epochs: u64,
-    /// Number of connections whose feature flags included the writes.
+    /// Number of connections whose feature flags included Keeper's writes.
     pub connections_with_writes: u64,
-    /// Number of connections whose feature flags included only the reads.
+    /// Number of connections whose feature flags included only Keeper's reads.
     pub connections_with_reads: u64,
 }
 

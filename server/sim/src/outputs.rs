@@ -97,7 +97,7 @@ impl Process {
                     let is_dropped = cx.drops_traffic(Port::Election, sid, other)
                         || cx.drops_traffic(Port::Election, other, sid);
                     if cx.up.contains(&other) && cx.can_dial(sid, other) && !is_dropped {
-                        // The connection and the answer take two round trips.
+                        // A probe takes two round trips: one to connect, and one for the answer.
                         let link = (Host::Server(sid), Host::Server(other));
                         let us = 4 * cx.net.delay(&mut cx.dice, link, cx.q.now());
                         cx.q.after(

@@ -40,7 +40,7 @@ struct Administrator<'a> {
     world: &'a mut World,
     /// The list of members in the files of the servers.
     members: BTreeSet<u8>,
-    /// The acknowledged writes that each machine has had, and that neither a procedure nor the advice has given up.
+    /// The acknowledged writes that each machine has had, and that the administrator has not deliberately discarded.
     held: BTreeMap<u8, BTreeSet<u32>>,
 }
 
@@ -165,14 +165,14 @@ impl Administrator<'_> {
         self.held.remove(&sid);
     }
 
-    /// Lets `us` pass with or without clients.
+    /// Runs the simulation for `us`, with or without client activity.
     fn let_clients_in(&mut self, us: Us) -> CheckResult {
         let choices = [Activity::Absent, Activity::Connects, Activity::Writes];
         let activity = self.world.operation_dice.pick(&choices);
         self.run_with(activity.unwrap_or_default(), us)
     }
 
-    /// Lets `us` pass, and records the writes that the servers have afterwards.
+    /// Runs the simulation for `us` with the given client activity, and records the writes that the servers have afterwards.
     fn run_with(&mut self, activity: Activity, us: Us) -> CheckResult {
         for (activity, us) in [(activity, us), (Activity::Absent, QUIET_US)] {
             for writer in self.world.writers.values_mut() {

@@ -391,7 +391,7 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for a degraded run: a healthy ensemble with unscaled timeouts, which has its own clients.
+    /// Adjusts the parameters for a degraded run: a healthy ensemble with production timeouts, and a separate set of clients.
     fn for_degradation(self, dice: &mut Dice) -> Self {
         let heartbeat_timeout_ms = if dice.percent(75) {
             zk_core::config::HEARTBEAT_TIMEOUT_MS
@@ -426,7 +426,7 @@ impl Parameters {
         self
     }
 
-    /// Adjusts the parameters for slow clients: a healthy ensemble with unscaled timeouts, and small budgets.
+    /// Adjusts the parameters for slow clients: a healthy ensemble with production timeouts, and small memory budgets.
     fn for_slow_clients(self, dice: &mut Dice) -> Self {
         let budget = if dice.percent(60) {
             AMPLE_BYTES

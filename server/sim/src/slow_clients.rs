@@ -35,7 +35,7 @@ const FAST: Bandwidth = Bandwidth {
     outage: 0..0,
 };
 
-/// The id of the first application.
+/// The client id of the first application on a slow link.
 const FIRST_ID: u8 = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

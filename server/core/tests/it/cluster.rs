@@ -132,7 +132,7 @@ pub(crate) struct Cluster {
     pub(crate) standalone: bool,
     /// The session timeout that new clients request.
     pub(crate) session_timeout_ms: i32,
-    /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
+    /// A member whose links each stall at the first packet that reports session activity: that packet and all later ones are lost.
     pub(crate) loses_touches: Option<i64>,
     stalled: BTreeSet<LinkId>,
     /// A member that receives nothing on its quorum port.

@@ -25,7 +25,7 @@ fn leader() -> (ScriptedServer, LinkId) {
     (s, links[0])
 }
 
-/// Connects a follower with a purge hold, whose log ends at `last`.
+/// Connects a follower that has a backup agent, and so asks for log segments. Its log ends at `last`.
 fn join(s: &mut ScriptedServer, last: Zxid) -> LinkId {
     let mut info = LearnerInfo {
         wants_log: true,

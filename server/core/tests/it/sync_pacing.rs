@@ -66,7 +66,7 @@ impl Load {
         self.leader.asks(self.conn, self.sent, request);
     }
 
-    /// Returns the number of writes that succeed in `ms`.
+    /// Runs the client for `ms`, and returns the number of writes that succeeded.
     fn writes_in(&mut self, ms: u64) -> u64 {
         let mut count = 0;
         for _ in 0..ms / STEP_MS {

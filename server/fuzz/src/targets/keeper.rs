@@ -119,7 +119,7 @@ pub(crate) fn requests() -> Vec<Request> {
             op: CreateOp::Create2,
         }),
     ];
-    // This check fails, so only one of the two multis has it.
+    // This check fails and aborts its multi, so only one of the two sample multis includes it.
     let check_stat = KeeperWrite::CheckStat {
         path: path(),
         version,

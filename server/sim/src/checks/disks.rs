@@ -26,7 +26,7 @@ impl Checks {
             || self.ledger.may_need_person()
     }
 
-    /// Records an operation that a crash may interrupt from now on.
+    /// Records the start of a disk operation, which a crash may interrupt from now on.
     pub(crate) fn on_disk_op_started(&mut self, sid: u8, op: &DiskOp) {
         self.damage.on_mark_changed(sid, self.durability.end(sid));
         if let DiskOp::Truncate { to, .. } = op {
@@ -50,7 +50,7 @@ impl Checks {
         self.damage.on_recovery_synced(sid);
     }
 
-    /// Records an operation that must survive any crash from now on.
+    /// Records a completed disk operation, which must survive any crash from now on.
     pub(crate) fn on_disk_op_durable(&mut self, sid: u8, op: &DiskOp) -> CheckResult {
         self.on_recovery_synced(sid);
         match op {

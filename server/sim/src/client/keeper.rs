@@ -27,7 +27,7 @@ const MAX_REQUEST_SIZE: &str = "/keeper/max_request_size";
 pub(super) struct Discovery {
     /// Whether the server has Keeper's extensions, and so must have the virtual nodes below `/keeper`.
     has_extensions: bool,
-    /// The virtual node to read next; `None` once the discovery is complete.
+    /// The virtual node to read next; `None` once the feature discovery is complete.
     next: Option<&'static str>,
     /// The announced features; `None` if the server is a plain ZooKeeper or has not answered yet.
     flags: Option<FeatureFlags>,
@@ -48,7 +48,7 @@ impl Discovery {
         Some(Request::GetData { path, watch: false })
     }
 
-    /// Checks the reply to [`Self::request`] and advances. Returns the feature flags if the reply has them.
+    /// Checks the reply to [`Self::request`], and advances the feature discovery. Returns the feature flags if the reply has them.
     pub(super) fn on_reply(&mut self, reply: &Reply) -> Result<Option<FeatureFlags>, Violation> {
         let path = self.next.take().unwrap_or_default();
         let check = |holds: bool| -> CheckResult {
@@ -75,8 +75,8 @@ impl Discovery {
         Ok(self.flags)
     }
 
-    /// Checks and counts what is specific to ClickHouse in any reply from a server that has a leader. Returns true if
-    /// the reply belongs to the discovery, and so needs no other check.
+    /// Checks and counts the ClickHouse-specific aspects of a reply from a server that has a leader. Returns true if the
+    /// reply belongs to the feature discovery, and so needs no other check.
     pub(super) fn check_reply(
         &mut self,
         checks: &mut Checks,

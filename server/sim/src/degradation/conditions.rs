@@ -216,8 +216,9 @@ impl Conditions {
         }
     }
 
-    /// Whether a client's path is healthy. Its writes, behind which its pings wait, take at most a sixth of its session
-    /// timeout. A lease renewal takes at most a fifth, unless the client has no lock and replication keeps its session alive.
+    /// Whether the degradations are mild enough that a client must stay connected. Its writes, behind which its pings
+    /// wait, must take at most a sixth of its session timeout. A lease renewal must take at most a fifth, unless the
+    /// client has no lock and replication keeps its session alive.
     pub(super) fn is_healthy(&self, params: &Parameters, client: &ClientPlan) -> bool {
         let is_quick = |us, parts: u64| us + self.throttle_us <= client.timeout_us / parts;
         let touch_us = params.tick_ms * 500 + self.round_trip_us() + self.backlog_us();
@@ -236,7 +237,7 @@ impl Conditions {
         4 * (PAUSE_US + self.write_us())
     }
 
-    /// The longest time between two replies to a client on a healthy path.
+    /// The longest time between two replies to a client that must stay connected.
     pub(super) fn reply_gap_max_us(&self, params: &Parameters, client: &ClientPlan) -> Us {
         let pause_us = 3 * PAUSE_US + self.bulk.map_or(0, |bulk| bulk.pause_us);
         let write_us = if client.profile.writes() {

@@ -32,7 +32,7 @@ const WRITES: [Feature; 5] = [
 /// The state of a server that has had Keeper's extensions at some time.
 #[derive(Debug, Clone, Copy)]
 enum Support {
-    /// The server has the extensions.
+    /// The server has Keeper's extensions.
     Enabled,
     /// The server has restarted without the extensions.
     Disabled,
@@ -45,7 +45,7 @@ enum Support {
 /// Tracks the voters' support for Keeper's writes, and the time from which all servers must know of its loss.
 #[derive(Debug, Default)]
 pub(crate) struct KeeperSupport {
-    /// Servers that never had the extensions have no entry.
+    /// The state of each server. Servers that never had Keeper's extensions have no entry.
     servers: BTreeMap<u8, Support>,
 }
 
@@ -110,7 +110,8 @@ impl KeeperSupport {
         let supports = |sid| matches!(self.servers.get(sid), Some(Support::Enabled));
         let expected = voters.iter().all(supports);
         let is_exact = WRITES.iter().all(|write| flags.has(*write) == expected);
-        // A non-voter may be attached to an observer master without the extensions, or count other spares as voters.
+        // A non-voter may rightly withhold the writes: its observer master may lack Keeper's extensions, or it may count
+        // spare machines as voters.
         let may_withhold = !voters.contains(&sid) && !announces_writes(flags);
         ensure(is_exact || may_withhold, NAME, || {
             format!("server {sid} announces {flags:x?} at rest; voters {voters:?}, {self:?}")

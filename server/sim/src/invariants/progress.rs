@@ -11,10 +11,10 @@ use crate::queue::Us;
 
 pub(crate) const NAME: &str = "progress";
 
-/// Maximum number of rounds for which a write may be the oldest of its connection.
+/// Maximum number of server rounds (see the module docs) for which a write may be the oldest of its connection.
 const ROUNDS_MAX: usize = 5;
 
-/// A shorter wait is no starvation, however short the rounds are.
+/// A shorter wait never counts as starvation, however many writes of other clients the server answers meanwhile.
 const STARVATION_MIN_US: Us = 1_000_000;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Progress {
             .insert(client, Expectation { since, gap_max_us });
     }
 
-    /// Suspends the requirement for `client` until the given time, which replaces any earlier one.
+    /// Exempts `client` from the reply deadline until the given time, which replaces any earlier exemption.
     pub(crate) fn excuse(&mut self, client: u8, until: Us) {
         if let Some(expected) = self.clients.get_mut(&client) {
             expected.since = until;

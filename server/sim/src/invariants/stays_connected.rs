@@ -9,7 +9,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "stays connected";
 
-/// The clients whose path is healthy.
+/// The clients that must stay connected, because the injected conditions are mild enough for them.
 #[derive(Debug, Default)]
 pub(crate) struct StaysConnected {
     pub clients: BTreeSet<u8>,

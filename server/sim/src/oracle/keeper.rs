@@ -111,7 +111,7 @@ impl Draft {
         paths.find(|path| view(oracle, path) != view(&self.tree, path))
     }
 
-    /// Executes one part and returns its result. A part that fails changes nothing.
+    /// Executes one operation of a write or multi, and returns its result. An operation that fails changes nothing.
     pub(crate) fn write(&mut self, part: &KeeperWrite) -> Result<Response, ErrorCode> {
         let node = self.tree.latest(part.path());
         match part {

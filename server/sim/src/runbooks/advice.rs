@@ -28,7 +28,7 @@ fn machines(sids: &[Sid]) -> Vec<u8> {
 }
 
 impl Administrator<'_> {
-    /// Runs commands until all members serve, and checks what is lost.
+    /// Runs the commands that the servers' status messages recommend until all members serve, and checks for lost writes.
     pub(super) fn follow_advice(&mut self) -> CheckResult {
         // If a status message lets the administrator choose between histories, the history of this server is kept.
         let wanted = self.pick(self.members.clone()).unwrap_or(1);
@@ -61,7 +61,7 @@ impl Administrator<'_> {
         })
     }
 
-    /// Returns the command that the message of server `sid` asks for.
+    /// Returns the command that the status message of server `sid` recommends.
     fn advice_of(&mut self, sid: u8, wanted: u8) -> Option<Command> {
         let status = self.status(sid)?;
         match status.blocker {

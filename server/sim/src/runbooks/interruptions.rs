@@ -157,7 +157,7 @@ impl Administrator<'_> {
         Ok(())
     }
 
-    /// Lets `us` pass, and injects the fault after its number of steps.
+    /// Runs the simulation for `us`, and injects the interruption once its number of protocol steps has passed.
     fn run_despite(&mut self, us: Us, interruption: &mut Interruption) -> CheckResult {
         let end = self.world.cx.q.now() + us;
         while self.world.cx.q.now() < end {

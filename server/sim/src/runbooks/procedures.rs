@@ -7,7 +7,7 @@ use crate::invariants::CheckResult;
 use crate::writer::Activity;
 
 impl Administrator<'_> {
-    /// Performs a random procedure, and lets some time pass.
+    /// Performs a random administrative procedure, and runs the simulation for a while.
     pub(super) fn perform_procedure(&mut self) -> CheckResult {
         let sid = self.pick(self.members.clone()).unwrap_or(1);
         match self.world.operation_dice.below(8) {
@@ -34,7 +34,7 @@ impl Administrator<'_> {
         self.world.servers.keys().copied().collect()
     }
 
-    /// Empties some members. The others may be down meanwhile.
+    /// Erases the data of some members. The others may be down meanwhile.
     fn wipe(&mut self) -> CheckResult {
         let wiped = self.some(self.members.clone());
         let stops_all = self.percent(50);
@@ -85,7 +85,7 @@ impl Administrator<'_> {
         self.change_members(others.chain([spare]).collect())
     }
 
-    /// Installs some machines anew, runs each of them alone, and then makes them members.
+    /// Reinstalls some machines, runs each of them alone, and then makes them members.
     fn join_after_a_trial(&mut self) -> CheckResult {
         let tried = self.some(self.machines());
         self.stop(tried.clone())?;

@@ -17,7 +17,7 @@ use crate::writer::Activity;
 
 const OLD_VOTERS: [u8; 3] = [1, 2, 3];
 
-/// The number of requests within which the reconfiguration must be active everywhere.
+/// Maximum number of attempts to make the reconfiguration active on all servers.
 const ATTEMPTS_MAX: usize = 10;
 
 impl Administrator<'_> {

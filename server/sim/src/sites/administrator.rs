@@ -133,8 +133,8 @@ impl Sites<'_> {
         (0..SITES.len()).for_each(|site| self.start(site));
     }
 
-    /// Forces a config on the server of `site` that has most data, unless a reachable server of another site
-    /// serves. This is both a promotion and a recovery. A site that still serves stands for one that has just lost its quorum.
+    /// Forces a config on the server of `site` that has the most data, unless a reachable server of another site serves.
+    /// This models both a promotion and a forced recovery. If `site` still serves, it is treated as having just lost its quorum.
     fn force_recovery(&mut self, site: usize) {
         let has_data = |(_, s): &(u8, Status)| s.history == HistoryState::Whole && s.epoch.0 > 0;
         let own = servers_of(site).filter_map(|sid| Some((sid, self.status(sid)?)));

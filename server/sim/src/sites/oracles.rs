@@ -28,14 +28,14 @@ pub(super) struct Oracles {
     /// The time since which each pair of leaders has been serving while connected.
     rivals: BTreeMap<(u8, u8), Us>,
     holdings: BTreeMap<u8, Holding>,
-    /// A leader that must keep serving until the next event.
+    /// A leader that must keep serving until the next disaster or command.
     protected: Option<u8>,
     last_event: Us,
 }
 
 impl Oracles {
-    /// Starts a new event, so that no leader is required to keep serving. Returns whether the
-    /// previous event has had time to settle.
+    /// Starts a new disaster or command, which lifts the requirement that a leader keeps serving. Returns whether the
+    /// previous one has had time to settle.
     pub(super) fn begin_event(&mut self, now: Us) -> bool {
         self.protected = None;
         now >= std::mem::replace(&mut self.last_event, now) + SETTLE_US

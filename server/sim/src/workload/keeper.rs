@@ -118,7 +118,7 @@ impl Generator<'_> {
         (!parts.is_empty()).then_some(Request::KeeperWrite(Batch::Multi(parts)))
     }
 
-    /// Returns the parts with which ClickHouse creates a path.
+    /// Returns the multi operations with which ClickHouse creates a path and its ancestors.
     fn create_with_ancestors(&mut self) -> Vec<KeeperWrite> {
         let path = self.path();
         let ends = path.match_indices('/').skip(2).map(|(end, _)| end);

@@ -14,7 +14,7 @@ use crate::helpers::THREE;
 use crate::scripted::process;
 
 const ALL: [u8; 2] = [0xff, 0xf6];
-/// All flags except 2, 3, 4, 6 and 9.
+/// The feature flags without those of Keeper's writes (2, 3, 4, 6 and 9).
 const READS: [u8; 2] = [0xc5, 0xb6];
 
 const WITHDRAWN: ClientEvent = ClientEvent::Closed(
@@ -23,7 +23,7 @@ const WITHDRAWN: ClientEvent = ClientEvent::Closed(
 
 const WRITE: &str = "removeRecursive /missing => ok";
 
-/// Checks the state that each of the servers reports, and the flags that go with it.
+/// Checks that each of the servers reports `expected` support for Keeper's writes, and announces the matching feature flags.
 #[track_caller]
 fn check(c: &Cluster, sids: &[i64], expected: KeeperWrites) {
     for sid in sids {

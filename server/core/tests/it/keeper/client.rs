@@ -96,7 +96,7 @@ impl Client {
         c.take(self.conn)
     }
 
-    /// Returns the replies, watch events and `closed`, separated by `|`.
+    /// Returns everything that has arrived as text: replies, watch events and `closed`, separated by `|`.
     pub(super) fn receive(&mut self, c: &mut Cluster) -> String {
         let events = self.receive_frames(c).into_iter();
         let texts = events.map(|event| match event {

@@ -197,7 +197,7 @@ fn multi_with_an_invalid_utf8_path_keeps_its_size_when_forwarded_to_the_leader()
 
 #[test]
 fn a_read_over_the_limit_of_watches_is_refused_and_sets_none() {
-    // A watch costs 176 bytes and its path.
+    // Each watch counts 176 bytes plus the length of its path against the memory limit.
     Fixture::each(
         |c| c.limits.watches_bytes = 400,
         |f| {

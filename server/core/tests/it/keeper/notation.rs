@@ -27,7 +27,7 @@ pub(super) const ANY_STAT: Stat = Stat {
     pzxid: -1,
 };
 
-/// Parses a request. The result only serves to encode it, so Apache's operations have Keeper's types too.
+/// Parses a request in the text notation. The result is only used for encoding, so Apache's operations get Keeper's types too.
 pub(super) fn request(text: &str) -> Request {
     if let Some(parts) = text.strip_prefix("multi:") {
         let parts = parts.split_terminator(';').map(Operation::parse);

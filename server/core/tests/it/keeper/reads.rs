@@ -7,7 +7,7 @@ use super::client::steps;
 use super::{Fixture, LEADER, defaults};
 use crate::helpers::create_with;
 
-/// Runs each case alone, and between a part that fails and a part that succeeds. No read may consume a zxid.
+/// Runs each read alone, and in a multiRead between a failing and a succeeding read. No read may consume a zxid.
 fn check(cases: &str) {
     Fixture::each(defaults, |f| {
         let logged = f.c.status(LEADER).zxid_logged;

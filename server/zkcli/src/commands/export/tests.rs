@@ -32,7 +32,7 @@ impl Wake for Woken {
 /// The value, the ACL and the names of the children.
 type FakeNode = (Option<Bytes>, Vec<Acl>, Vec<String>);
 
-/// A tree behind a slow link.
+/// A fake server's tree, with a client connection on which round trips are counted.
 #[derive(Default)]
 struct FakeTree {
     nodes: BTreeMap<String, FakeNode>,
