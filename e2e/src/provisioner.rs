@@ -39,7 +39,8 @@ pub(crate) fn run(kubeconfig: &Path, directory: &Path) -> Result<()> {
         let client = Client::try_from(config)?;
         let claims = Api::<PersistentVolumeClaim>::all(client.clone());
         let volumes = Api::<PersistentVolume>::all(client.clone());
-        // Events only trigger a pass over the whole cluster, which reports any error of the API server itself.
+        // Watch events only trigger a full reconcile pass. Watch errors can be ignored, because that
+        // pass reports API errors itself.
         let changes = stream::select(
             watcher(claims, watcher::Config::default())
                 .default_backoff()
@@ -155,7 +156,7 @@ impl Provisioner<'_> {
         Ok(())
     }
 
-    /// Grants another size at once, since a directory has none. The API server refuses a request below the capacity.
+    /// Resizes a claim and its volume immediately, because a directory has no size limit. The API server rejects shrinking.
     async fn grow(&self, claim: &PersistentVolumeClaim, volume: &str) -> Result<()> {
         let capacity = claim
             .status

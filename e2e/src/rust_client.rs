@@ -18,7 +18,7 @@ const PERSISTENT: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls
 
 async fn session(hosts: &str) -> Result<Client> {
     let connector = Client::connector().with_session_timeout(Duration::from_secs(10));
-    // Versions below 3.9 make the crate avoid requests; this one makes it use what it knows.
+    // Declare the server as version 3.9, so that the crate uses all the request types that it supports.
     let connecting = connector.with_server_version(3, 9, 5).connect(hosts);
     Ok(tokio::time::timeout(LIMIT, connecting).await??)
 }

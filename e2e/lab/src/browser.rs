@@ -33,10 +33,10 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts one.
+    /// Starts chromedriver and a headless Chromium.
     ///
     /// # Errors
-    /// When Chromium or chromedriver is missing, or does not start.
+    /// Fails if Chromium or chromedriver is missing, or does not start.
     pub fn start() -> Result<Self> {
         let program = shell::find("chromedriver")
             .context("no chromedriver; install Debian's chromium-driver")?;
@@ -71,27 +71,27 @@ impl Browser {
         self.client.as_ref().context("the browser is closed")
     }
 
-    /// Opens a page.
+    /// Navigates to `url`.
     ///
     /// # Errors
-    /// When the browser refuses.
+    /// Fails if the WebDriver command fails.
     pub fn open(&self, url: &str) -> Result<()> {
         Ok(self.runtime.block_on(self.client()?.goto(url))?)
     }
 
-    /// Runs a function's body in the page, and gives what it returns.
+    /// Runs `script` in the page as the body of a JavaScript function, and returns its result.
     ///
     /// # Errors
-    /// What it throws.
+    /// Fails if the script throws.
     pub fn run(&self, script: &str, arguments: Vec<Value>) -> Result<Value> {
         let ran = self.client()?.execute(script, arguments);
         Ok(self.runtime.block_on(ran)?)
     }
 
-    /// What an element shows; empty while it is hidden or not there.
+    /// Returns the visible text of the element that matches `css`, or an empty string if the element is hidden or missing.
     ///
     /// # Errors
-    /// When the browser does not answer.
+    /// Fails if the WebDriver command fails.
     pub fn text(&self, css: &str) -> Result<String> {
         let script = "const found = document.querySelector(arguments[0]);
                       return found && found.checkVisibility() ? found.innerText : '';";
@@ -99,10 +99,10 @@ impl Browser {
         Ok(text.as_str().unwrap_or_default().to_owned())
     }
 
-    /// Waits until an element shows `part`, and gives all that it shows.
+    /// Waits until the text of the element that matches `css` contains `part`, and returns the whole text.
     ///
     /// # Errors
-    /// When it does not within `limit`.
+    /// Fails if `part` does not appear within `limit`.
     pub fn wait_text(&self, css: &str, part: &str, limit: Duration) -> Result<String> {
         wait_for(&format!("{part:?} in {css}"), limit, || {
             let text = self.text(css).map_err(|e| e.to_string())?;
@@ -113,7 +113,7 @@ impl Browser {
         })
     }
 
-    /// The same within the time that a page may take.
+    /// Like [`Browser::wait_text`], with the default timeout.
     ///
     /// # Errors
     /// As [`Browser::wait_text`].
@@ -128,10 +128,10 @@ impl Browser {
             .with_context(|| format!("no element {css}"))
     }
 
-    /// Clicks, as a mouse does.
+    /// Clicks the element that matches `css`.
     ///
     /// # Errors
-    /// When there is no such element, or something lies over it.
+    /// Fails if there is no such element, or another element covers it.
     pub fn click(&self, css: &str) -> Result<()> {
         let element = self.element(css)?;
         self.runtime
@@ -139,7 +139,7 @@ impl Browser {
             .with_context(|| format!("clicking {css}"))
     }
 
-    /// Types into a field, in place of what is there.
+    /// Replaces the content of the input field that matches `css` with `text`.
     ///
     /// # Errors
     /// When there is no such field.
@@ -152,10 +152,10 @@ impl Browser {
         Ok(())
     }
 
-    /// Types wherever the keyboard is.
+    /// Types `text` into the element that has the keyboard focus.
     ///
     /// # Errors
-    /// When the browser refuses.
+    /// Fails if the WebDriver command fails.
     pub fn keys(&self, text: &str) -> Result<()> {
         let client = self.client()?;
         self.runtime
@@ -163,10 +163,10 @@ impl Browser {
         Ok(())
     }
 
-    /// Presses Tab until the element that has the keyboard matches `css`.
+    /// Presses Tab until the focused element matches `css`.
     ///
     /// # Errors
-    /// When the keyboard does not get there within `most` steps, or the page does not show where it is.
+    /// Fails if that takes more than `most` presses, or a focused element has no visible focus outline.
     pub fn tab_to(&self, css: &str, most: usize) -> Result<()> {
         let tab = char::from(Key::Tab).to_string();
         let script = "const at = document.activeElement;
@@ -185,10 +185,10 @@ impl Browser {
         bail!("{css} is not reached by {most} times Tab")
     }
 
-    /// Gives the tab a size in CSS pixels; `phone` with a touch screen's ways.
+    /// Sets the viewport size in CSS pixels. With `phone`, the browser also emulates a mobile device.
     ///
     /// # Errors
-    /// When the browser refuses.
+    /// Fails if the WebDriver command fails.
     pub fn resize(&self, width: u32, height: u32, phone: bool) -> Result<()> {
         let wanted =
             json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": phone});
@@ -196,21 +196,21 @@ impl Browser {
         Ok(())
     }
 
-    /// Lets the page know that its reader likes it dark.
+    /// Emulates the user preference `prefers-color-scheme: dark`.
     ///
     /// # Errors
-    /// When the browser refuses.
+    /// Fails if the WebDriver command fails.
     pub fn darken(&self) -> Result<()> {
         let feature = json!({"name": "prefers-color-scheme", "value": "dark"});
         self.devtools("Emulation.setEmulatedMedia", json!({"features": [feature]}))?;
         Ok(())
     }
 
-    /// What the console of the page has as errors and warnings since it was asked last: scripts that throw,
-    /// files that are missing, what the page's policy forbids.
+    /// Returns the errors and warnings in the browser console since the last call, such as uncaught exceptions, missing
+    /// files and violations of the content security policy.
     ///
     /// # Errors
-    /// When the browser does not answer.
+    /// Fails if the WebDriver command fails.
     pub fn problems(&self) -> Result<Vec<String>> {
         let entries = self.command("se/log", json!({"type": "browser"}))?;
         let entries = entries.as_array().context("no log")?;
@@ -221,10 +221,10 @@ impl Browser {
         Ok(loud.map(Value::to_string).collect())
     }
 
-    /// A picture of the page as PNG, down to `height_max` CSS pixels.
+    /// Takes a PNG screenshot of the page, cropped to a height of `height_max` CSS pixels.
     ///
     /// # Errors
-    /// When the browser does not answer.
+    /// Fails if the WebDriver command fails.
     pub fn picture(&self, height_max: u32) -> Result<Vec<u8>> {
         let metrics = self.devtools("Page.getLayoutMetrics", json!({}))?;
         let size = metrics.get("cssContentSize").context("no size")?;
@@ -254,7 +254,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // chromedriver, which goes next, would leave Chromium behind.
+        // Close the WebDriver session first: stopping chromedriver alone would leave Chromium running.
         if let Some(client) = self.client.take()
             && let Err(e) = self.runtime.block_on(client.close())
         {
@@ -268,14 +268,14 @@ fn capabilities(directory: &TempDir) -> Result<Capabilities> {
         "--user-data-dir={}",
         directory.path().join("profile").display()
     );
-    // Chromium's sandbox refuses root, who runs the tests on machines of their own.
+    // Chromium's sandbox does not work as root, and dedicated test machines run the tests as root.
     let flags = [
         "--headless=new",
         "--no-sandbox",
         "--disable-gpu",
         "--disable-dev-shm-usage",
         "--no-first-run",
-        // Whoever clicks does not wait until the page has come to rest.
+        // Disable animations, because WebDriver clicks without waiting for them to finish.
         "--force-prefers-reduced-motion",
         &profile,
     ];
@@ -286,7 +286,7 @@ fn capabilities(directory: &TempDir) -> Result<Capabilities> {
     Ok(wanted.as_object().context("an object")?.clone())
 }
 
-/// A command of chromedriver's own.
+/// A vendor-specific chromedriver command, outside the WebDriver standard.
 #[derive(Debug)]
 struct DriverCommand {
     path: &'static str,

@@ -34,7 +34,7 @@ const FAILURES: [&str; 5] = [
     "SSLException",
 ];
 
-/// Apache logs this if a peer presents no certificate. A peer that is still starting can also cause it once.
+/// Apache logs this message if a peer presents no certificate. A peer that is still starting can also cause it once.
 const SILENT_FAILURE: &str = "Exception reading or writing challenge";
 const SILENT_FAILURES_MIN: usize = 4;
 
@@ -52,7 +52,7 @@ pub struct Plan {
 /// Whether the certificate was accepted, and the server logs.
 type Outcome = (bool, String);
 
-/// Runs the cases.
+/// Runs the selected cases of the certificate matrix.
 ///
 /// # Errors
 /// When a result is unexpected, or a difference is undocumented.

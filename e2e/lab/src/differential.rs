@@ -61,15 +61,15 @@ fn parse_range(text: &str) -> Result<RangeInclusive<u64>> {
     Ok(range)
 }
 
-/// The trials of one schedule with one lineup.
+/// The trials that compare one lineup (all Quorate, or mixed) with Apache under one fault schedule.
 struct Comparison {
     seed: u64,
     lineup: Lineup,
-    /// Apache's result and the lineup's, for each round.
+    /// For each round, the measurements of Apache and of the compared ensemble.
     rounds: Vec<[Measurements; 2]>,
 }
 
-/// Runs the schedules, and prints their results and the sums.
+/// Runs the fault schedules, and prints their results and the totals.
 ///
 /// # Errors
 /// When Quorate is repeatably worse or breaks a guarantee, or a schedule has no verdict.
@@ -188,7 +188,7 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
     Ok(())
 }
 
-/// Sums only first rounds, because the repeated schedules are a biased sample.
+/// Prints the total of each measure. Only first rounds count, because the repeated schedules are a biased sample.
 fn print_sums(lineup: Lineup, rounds: &[&[Measurements; 2]]) {
     if rounds.is_empty() {
         return;

@@ -29,11 +29,10 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// Runs everything.
+/// Runs all disk fault tests.
 ///
 /// # Errors
-/// When something acknowledged is lost, or a server neither heals nor says what to do; the text names
-/// the directory that is kept.
+/// Fails if an acknowledged write is lost, or a server neither recovers nor names a remedy.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let seed = arguments.seed;
     progress.say(format!(
@@ -66,10 +65,10 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Lets an fsync fail on a real file system, then the machine restart.
+/// Makes an fsync fail on a real file system, and then simulates a reboot.
 ///
 /// # Errors
-/// When something is lost that a server said to be there.
+/// Fails if a znode that the server has served is lost.
 pub fn failed_fsync(progress: &Progress) -> Result<()> {
     fsync_failure::run(progress)
 }

@@ -1,4 +1,4 @@
-//! Clients that fill an ensemble until it refuses to grow, for the tests of full memory and full disks.
+//! Clients that write to an ensemble until it rejects further data, for the tests of full memory and full disks.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::{Acl, Id};
 
-/// The session timeout, and the longest wait for a reply or for room.
+/// The session timeout, and the longest wait for a reply or for free space.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// `BADARGUMENTS`, the error for a write that has no room.
+/// `BADARGUMENTS`, the error for a write that is rejected because memory or disk is full.
 const REFUSED: i32 = -8;
 
 /// The approximate size of each node, in bytes.
@@ -22,7 +22,7 @@ const NODE_LEN: usize = 30_000;
 /// Number of pipelined requests.
 const BATCH_LEN: usize = 32;
 
-/// An ensemble that accepts this many nodes has no limit.
+/// If an ensemble accepts this many znodes, the test concludes that it enforces no limit.
 const NODES_MAX: usize = 50_000;
 
 /// The part of a node that takes the space.
@@ -34,7 +34,7 @@ pub enum Shape {
     Paths,
     /// A long ACL that no other node has.
     Acls,
-    /// A long name, which the index of ephemerals repeats.
+    /// An ephemeral znode with a long name, which the index of ephemerals stores a second time.
     Ephemerals,
 }
 
@@ -118,7 +118,7 @@ impl Fill {
         self.created.len()
     }
 
-    /// Rewrites all values of [`Shape::Data`] `rounds` times, against the order in which a snapshot saves them.
+    /// Rewrites all values of [`Shape::Data`] `rounds` times, in the reverse of the order in which a snapshot saves them.
     ///
     /// # Errors
     /// Fails if a write fails or stays refused.

@@ -78,7 +78,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         ..Settings::default()
     };
     Lab::in_network(&"qqq/q".parse()?, &settings, 1)?.run(|lab| {
-        // The new disks lack the `myid` files.
+        // The injector mounts empty disks, so the `myid` files must be written again.
         let mut injector = Injector::new(lab)?;
         lab.ensemble.configure()?;
         let outcome = lab.under_load(PAUSE, |lab| {
@@ -140,8 +140,8 @@ fn longest_gap(lab: &Lab) -> Result<Duration> {
     Ok(longest)
 }
 
-/// The followers commit without the leader's disk, so the leader steps down only once its backlog of at most 128 MiB is
-/// full. Each write must succeed within [`GAP_MAX`].
+/// Writes large values until the leader steps down. The followers commit without the leader's disk, so it steps down
+/// only once its backlog of at most 128 MiB is full. Each write must succeed within [`GAP_MAX`].
 fn fill_backlog(lab: &mut Lab, leader: u8) -> Result<()> {
     let follower = lab.server(leader % 3 + 1)?.client_address();
     let value = vec![0; 1_000_000];
@@ -155,7 +155,7 @@ fn fill_backlog(lab: &mut Lab, leader: u8) -> Result<()> {
     Ok(())
 }
 
-/// A server whose disk hangs says so, and does not lead.
+/// Checks that the server with the hung disk no longer leads, and reports the stall in `/readyz`, its metrics and its log.
 fn check_stall(lab: &mut Lab, sick: u8) -> Result<()> {
     ensure!(lab.ensemble.leader()? != sick, "server {sick} leads on");
     let server = lab.server(sick)?;

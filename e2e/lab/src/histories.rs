@@ -86,11 +86,11 @@ pub struct Summary {
     pub faults: Counts,
 }
 
-/// Runs ensembles without and with held connections in turn, for as long as asked.
+/// Tests each mix of servers for its share of the duration, first without and then with connection suspension during elections.
 ///
 /// # Errors
-/// When a history is not linearizable, members differ, or one does not come back; the text names the
-/// directory that is kept.
+/// Fails if a history is not linearizable, the digests differ, or a server does not recover. The error names the
+/// directory that is kept for debugging.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<Summary> {
     let mixes = if arguments.mixes.is_empty() {
         vec!["qqq".parse()?, "qqqqq".parse()?]
@@ -161,7 +161,7 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     fn run(&self, end: Instant, summary: &mut Summary) -> Result<()> {
-        // Whoever asks to transfer the leadership comes from loopback.
+        // The admin port must listen on loopback too, because leadership transfers are requested from there.
         let mut extra = vec![
             "snapCount=2000",
             "initLimit=20",
@@ -195,7 +195,7 @@ impl Trial<'_> {
         })
     }
 
-    /// Delays the packets between servers until the returned queues are dropped. Healing a fault does not end that.
+    /// Delays the packets between servers until the returned queues are dropped. Healing a fault does not remove this delay.
     fn delay_links(&self, lab: &mut Lab) -> Result<Vec<DelayQueue>> {
         let ids = lab.ids();
         let network = lab.network()?;
@@ -247,7 +247,7 @@ impl Trial<'_> {
         lab::check::equal_digests(&lab.ensemble)
     }
 
-    /// Every server shows every node as it must be in the end.
+    /// Reads every znode on every server, so that the history ends with each server's final state.
     fn read_everywhere(lab: &mut Lab, shared: &Arc<Shared>) -> Result<Vec<Operation>> {
         let keys = shared.keys();
         let mut operations = Vec::new();
@@ -292,7 +292,7 @@ impl Trial<'_> {
     }
 }
 
-/// Lets the clients work a while on servers that are all well.
+/// Waits until the clients have received 100 more responses after the last fault.
 fn wait_for_answers(shared: &Shared) -> Result<()> {
     let count = || shared.answers.load(Ordering::Relaxed);
     let before = count();

@@ -35,11 +35,11 @@ pub struct Plan {
     pub seed: u64,
 }
 
-/// Runs the loop and checks every server afterwards.
+/// Runs the kill loop, and then checks every server.
 ///
 /// # Errors
-/// When a write is lost, servers differ, or one does not come back or raises a false alarm; the text names the
-/// directory that is kept.
+/// Fails if a write is lost, the trees differ, or a server does not recover or falsely reports data loss. The error
+/// names the directory that is kept for debugging.
 pub fn run(progress: &Progress, plan: Plan) -> Result<()> {
     progress.say(format!("kill loop: {plan:?}"));
     // Frequent snapshots, so that kills interrupt them too.
@@ -75,7 +75,7 @@ fn kill_repeatedly(progress: &Progress, plan: Plan, lab: &mut Lab) -> Result<()>
             .with_context(|| format!("after kill {kill} of servers {victims:?}"))?;
         longest_gap = longest_gap.max(killed.elapsed());
         if plan.servers > 1 {
-            // Every kill must hit a complete ensemble.
+            // Wait until all servers serve again, so that the next kill hits a complete ensemble.
             lab.ensemble.wait_serving()?;
         }
         if kill % 20 == 0 || kill == plan.kills {

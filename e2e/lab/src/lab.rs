@@ -50,10 +50,10 @@ pub struct Lab {
 }
 
 impl Lab {
-    /// With servers on loopback, which do not run yet.
+    /// Creates a lab whose servers listen on loopback. The servers are not started.
     ///
     /// # Errors
-    /// When there are no directories or ports.
+    /// Fails if the directories or ports cannot be allocated.
     pub fn on_loopback(kinds: &[Kind], settings: &Settings, seed: u64) -> Result<Self> {
         Ok(Self::new(
             Ensemble::configured(kinds, settings)?,
@@ -62,10 +62,10 @@ impl Lab {
         ))
     }
 
-    /// With each server in a network namespace of its own, for partitions. They do not run yet.
+    /// Creates a lab with each server in its own network namespace, which allows partitions. The servers are not started.
     ///
     /// # Errors
-    /// As [`Lab::on_loopback`], and without the rights of root.
+    /// As [`Lab::on_loopback`]. Also fails without root privileges.
     pub fn in_network(mix: &Mix, settings: &Settings, seed: u64) -> Result<Self> {
         Self::with_client_hosts(mix, settings, seed, 0)
     }
@@ -101,7 +101,7 @@ impl Lab {
     /// Runs a test, and stops the servers.
     ///
     /// # Errors
-    /// That of the test, with the directory of the servers, which is kept.
+    /// Returns the test's error, with the path of the servers' directory, which is kept for debugging.
     pub fn run<T>(mut self, test: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let outcome = test(&mut self);
         outcome.with_context(|| format!("kept {}", self.ensemble.keep().display()))
@@ -111,7 +111,7 @@ impl Lab {
     /// number of acknowledged znodes.
     ///
     /// # Errors
-    /// When the schedule or [`Lab::check`] fails, or a server has raised a false alarm.
+    /// Fails if the schedule or [`Lab::check`] fails, or a server has falsely reported lost or damaged data.
     pub fn under_load(
         &mut self,
         pause: Duration,
@@ -128,7 +128,7 @@ impl Lab {
     /// The server with this id.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if there is no such server.
     pub fn server(&mut self, id: u8) -> Result<&mut Server> {
         self.ensemble.server(id)
     }
@@ -136,15 +136,15 @@ impl Lab {
     /// The network of the servers.
     ///
     /// # Errors
-    /// When they are on loopback.
+    /// Fails if the lab was created on loopback.
     pub fn network(&self) -> Result<&Network> {
         self.network.as_ref().context("the servers are on loopback")
     }
 
-    /// Starts the servers that do not run, and waits until all serve.
+    /// Starts the stopped servers, and waits until all servers serve.
     ///
     /// # Errors
-    /// When one does not come up.
+    /// Fails if a server does not start.
     pub fn start_servers(&mut self) -> Result<()> {
         self.ensemble.start_all()?;
         self.ensemble.wait_serving()
@@ -160,7 +160,7 @@ impl Lab {
         Ok(())
     }
 
-    /// Starts the writers, which pause after each write.
+    /// Starts the write load. Each writer sleeps for `pause` after each write.
     ///
     /// # Errors
     /// When the first server does not serve.
@@ -170,16 +170,16 @@ impl Lab {
         Ok(())
     }
 
-    /// The writers, if they run.
+    /// The write load, if it is running.
     #[must_use]
     pub fn load(&self) -> Option<&Load> {
         self.load.as_ref()
     }
 
-    /// Waits until so many `more` writes are acknowledged.
+    /// Waits until `more` further writes are acknowledged.
     ///
     /// # Errors
-    /// When writes do not go on.
+    /// Fails if the load is not running, or makes too little progress.
     pub fn wait_writes(&self, more: u64) -> Result<()> {
         let load = self.load.as_ref().context("there is no load")?;
         load.wait_progress(more, START_LIMIT)
@@ -197,11 +197,11 @@ impl Lab {
         })
     }
 
-    /// Stops the writers, forgets the servers that do not run, and checks that the others have equal trees with every
-    /// acknowledged write.
+    /// Stops the write load, removes the stopped servers from the lab, and checks that the others have equal trees with
+    /// every acknowledged write.
     ///
     /// # Errors
-    /// When not.
+    /// Fails if the trees differ or a write is missing.
     pub fn check(&mut self) -> Result<Acknowledged> {
         let acknowledged = self.load.take().context("there is no load")?.stop()?;
         self.ensemble.servers.retain(Server::is_started);

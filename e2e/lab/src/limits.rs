@@ -63,16 +63,16 @@ pub struct Plan {
     /// Memory of each server, MiB.
     #[arg(long, default_value_t = 512)]
     pub memory: u64,
-    /// What to test. Defaults to everything.
+    /// Resources to exhaust. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<PressureKind>,
 }
 
-/// Runs it.
+/// Runs the resource exhaustion test.
 ///
 /// # Errors
-/// When a client that means well waits too long or loses its session, a server ends or has more memory than it
-/// may, a limit is not reached, or something is left at the end.
+/// Fails if a well-behaved client waits too long or loses its session, a server exits or exceeds its memory, a limit is
+/// never reached, or resources are not released at the end.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let memory_max = plan.memory << 20;
     let mut parts = match plan.only.as_slice() {
@@ -114,7 +114,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     }
     ensemble.wait_serving()?;
     let outcome = press(progress, plan, &parts, &mut ensemble, memory_max);
-    // The groups go when their processes are gone.
+    // Kill the servers first, because only an empty cgroup can be removed.
     for server in &mut ensemble.servers {
         if outcome.is_err() {
             let log = quorate_testkit::shell::log_tail(&server.log_path());
@@ -125,7 +125,8 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     outcome
 }
 
-/// Servers with every port that there is; one alone is an ensemble, too, so that it has those for servers.
+/// Configures the servers. A single server also gets a TLS port, and runs in quorum mode so that it
+/// opens the quorum and election ports.
 fn configured(servers: usize, mut extra: Vec<String>) -> Result<Ensemble> {
     let mut ensemble = Ensemble::configured(&vec![Kind::Quorate; servers], &Settings::default())?;
     let secure = ports::free()?;
@@ -176,11 +177,11 @@ fn press(
         .iter()
         .map(Target::of)
         .collect::<Result<Vec<_>>>()?;
-    // Those with a session come first: connections alone may leave no place for them.
+    // Start the loads that need a session first, because idle connections could use up all connection slots.
     let (strangers, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
         .iter()
         .partition(|part| **part == PressureKind::Silent);
-    // A watch on a long path is a large request, which would wait behind the incomplete ones.
+    // Set the watches first. A watch on a long path is a large request, which would wait behind the incomplete requests.
     let (watchers, clients): (Vec<PressureKind>, Vec<PressureKind>) = clients
         .iter()
         .partition(|part| **part == PressureKind::Watches);
@@ -207,7 +208,7 @@ fn press(
     reached(parts, first)
 }
 
-/// Looks at servers and clients for a while; gives the most memory that a server had, bytes.
+/// Monitors the servers' memory and the well-behaved clients for `time`. Returns the highest peak memory of a server, in bytes.
 fn watch(
     ensemble: &mut Ensemble,
     honest: &WellBehavedClients,
@@ -229,7 +230,7 @@ fn watch(
     Ok(most)
 }
 
-/// All servers but the first stand still for a while; returns how much longer clients may wait then.
+/// Pauses all servers but the first, so that there is no leader for a while. Returns the extra latency to allow for clients.
 fn stand_still(progress: &Progress, ensemble: &mut Ensemble) -> Result<Duration> {
     progress.say("without a leader for a while");
     let mut others = ensemble.servers.iter_mut().skip(1);
@@ -244,7 +245,7 @@ fn states(ensemble: &mut Ensemble) -> Result<Vec<ResourceUsage>> {
     ensemble.servers.iter_mut().map(ResourceUsage::of).collect()
 }
 
-/// Waits until all servers have again what they had before.
+/// Waits until every server's memory, file descriptors, watches and sessions are back near their values before the load.
 fn nothing_left(
     progress: &Progress,
     ensemble: &mut Ensemble,
@@ -272,7 +273,7 @@ fn nothing_left(
     Ok(())
 }
 
-/// Whether the limits were reached that were to be.
+/// Checks in the server's metrics that each kind of load has reached its limit.
 fn reached(parts: &[PressureKind], address: std::net::SocketAddr) -> Result<()> {
     for limit in parts.iter().filter_map(|part| part.limit()) {
         let key = format!("zk_limit_reached_{limit}_total");

@@ -62,8 +62,8 @@ impl Plan {
 /// Runs the cases, and prints a table with a column for each kind of server.
 ///
 /// # Errors
-/// When a case cannot run, or Quorate does not end with all writes on all three servers. An old copy of a whole
-/// directory cannot be detected, so there it is enough that a file keeps the writes.
+/// Fails if a case cannot run, or Quorate does not end with all writes on all three servers. A rollback of a whole
+/// directory to an old copy cannot be detected, so in that case it is enough that the writes are still in some file.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let (kinds, cases) = (or_all(&plan.kinds), plan.cases());
     let mut columns = Vec::new();

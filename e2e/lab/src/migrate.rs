@@ -34,7 +34,7 @@ const BETWEEN: u64 = 600;
 /// Command-line options of the live migration test.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
-    /// Kind of the servers at the beginning.
+    /// The servers' implementation at the start.
     #[arg(long, value_enum, default_value = "apache")]
     pub from: Kind,
     /// Number of servers.
@@ -66,11 +66,10 @@ struct Migration<'a> {
     replaced: u32,
 }
 
-/// Migrates, and tells what it was like.
+/// Runs the migration, and prints a summary.
 ///
 /// # Errors
-/// When a write is lost, a client fails, loses its session, or a connection to a server that was not
-/// stopped and is not Apache's, or a server does not come up.
+/// Fails if a write is lost, a server does not start, or a client reports an error, a lost session or an unexpected disconnect.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let mut properties = Vec::new();
     if let Some(method) = &arguments.compression {
@@ -87,7 +86,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         properties,
         ..Settings::default()
     };
-    // An empty server joins in place of each.
+    // With `--empty`, each server has a spare that joins in its place.
     let servers = usize::from(arguments.servers) * if arguments.empty { 2 } else { 1 };
     Lab::on_loopback(&vec![arguments.from; servers], &settings, 1)?.run(|lab| {
         if arguments.empty {

@@ -17,7 +17,7 @@ use crate::lab::{Lab, Mix, hashes};
 /// Pause after each write. The load is light because the test is about elections and server startup.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// An overloaded machine can cause an election while the trees are read.
+/// Number of retries of the final read of the trees, which an election on an overloaded machine can interrupt.
 const READ_RETRIES: u32 = 3;
 
 /// Command-line options of the mixed ensemble tests.
@@ -26,7 +26,7 @@ pub struct Arguments {
     /// Voters and observers, a for Apache and q for Quorate, e.g. aqq/q. Defaults to all mixes.
     #[arg(long = "mix", value_delimiter = ',')]
     pub mixes: Vec<Mix>,
-    /// Run only a short test: each kind of leader once, and one partition.
+    /// Run only a short test: each implementation leads once, with one partition.
     #[arg(long)]
     pub short: bool,
     /// Use TLS between the servers, with host name verification.
@@ -40,11 +40,11 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// Runs the mixes, one after the other.
+/// Runs the fault schedule on each mix of Apache and Quorate servers in turn.
 ///
 /// # Errors
-/// When a write is lost, members differ, or one does not come back; the text names the mix and the
-/// directory that is kept.
+/// Fails if a write is lost, the members differ, or a server does not recover. The error names the mix and the
+/// directory that is kept for debugging.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let mixes = if arguments.mixes.is_empty() {
         Mix::all()?

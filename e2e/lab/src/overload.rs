@@ -48,10 +48,10 @@ pub struct Plan {
     pub mixed: bool,
 }
 
-/// Runs the cases.
+/// Runs the selected overload cases.
 ///
 /// # Errors
-/// When one of the promises above is broken, or a request is not answered as expected.
+/// Fails on an election, a crash, excessive memory, CPU time or latency, or an unexpected reply.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let name = |id| format!("quorate-overload-{}-{id}", std::process::id());
     let cages: Vec<Cgroup> = (1..=3)
@@ -79,7 +79,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     cgroup::open_many()?;
     for (n, cage) in (1..).zip(&cages) {
         if n == 3 {
-            // So that one of the first two leads.
+            // Wait for a leader before the third server starts, so that the leader is a Quorate server.
             ensemble.leader()?;
         }
         let server = ensemble.server(n)?;

@@ -46,11 +46,11 @@ pub struct Summary {
     pub nodes: usize,
 }
 
-/// Runs the matrix for each mix.
+/// Runs the reconfiguration matrix for each mix of Apache and Quorate servers.
 ///
 /// # Errors
-/// When a change does not come into force, members disagree, or a write is lost; the text names the
-/// step and the directory that is kept.
+/// Fails if a change does not take effect, the members disagree, or a write is lost. The error names the step and the
+/// directory that is kept for debugging.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     for mix in &arguments.mixes {
         ensure!(

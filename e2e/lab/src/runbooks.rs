@@ -1,4 +1,4 @@
-//! Follows the procedures of ZooKeeper's administrators on Apache and on Quorate, and compares the results.
+//! Runs common ZooKeeper administration procedures on Apache and on Quorate, and compares the results.
 //!
 //! `runbooks/procedures.txt` has the procedures. Each ends with the data that its author expects.
 
@@ -45,7 +45,7 @@ fn procedures() -> impl Iterator<Item = Procedure> {
 }
 
 impl Procedure {
-    /// Returns the number of times that `quorate accept-loss` was needed.
+    /// Runs the procedure on servers of one implementation. Returns how many times `quorate accept-loss` was needed.
     fn follow(&self, kind: Kind) -> Result<usize> {
         let mut machines = Machines::new(kind)?;
         for step in &self.steps {
@@ -60,7 +60,7 @@ impl Procedure {
     }
 }
 
-/// Follows the procedures, and prints a table with a column for each kind of server.
+/// Runs the procedures, and prints a table with a column for each server implementation.
 ///
 /// # Errors
 /// Fails if Quorate ends without the expected data, or needs `accept-loss` where the procedure does not allow it.

@@ -28,10 +28,10 @@ pub struct Arguments {
     out: PathBuf,
 }
 
-/// Takes them.
+/// Takes the desktop, phone and dark mode screenshots of the web UI.
 ///
 /// # Errors
-/// When servers or browser do not do what they should.
+/// Fails if the servers or the browser do not start, or the page lacks the expected content.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let mut ensemble = start()?;
     let clients = make_history(&mut ensemble)?;
@@ -85,7 +85,8 @@ fn start() -> Result<Ensemble> {
     Ensemble::start(Kind::Quorate, 3, &settings)
 }
 
-/// Znodes, changes of leaders for two reasons, and clients that stay.
+/// Gives the web UI something to show: creates znodes, transfers the leadership and kills a leader.
+/// Returns clients that stay connected.
 fn make_history(ensemble: &mut Ensemble) -> Result<Vec<Client>> {
     let mut writer = Client::connect(ensemble.server(1)?.client_address(), LIMIT)?;
     for path in ["/orders", "/orders/us", "/workers"] {

@@ -27,8 +27,8 @@ use crate::lab::{Lab, alarms, check};
 
 const RESTART_INTERVAL_MINUTES: usize = 3;
 
-/// A run of this length must see purges. The clients reach the default `snapCount` in eight minutes, and the fourth
-/// snapshot at the latest makes a log obsolete.
+/// A run of at least this length must see files purged. The clients reach the default `snapCount` in eight minutes, and
+/// the fourth snapshot at the latest makes a log obsolete.
 const PURGE_DUE_MINUTES: usize = 40;
 
 /// The options of the soak test.
@@ -138,7 +138,8 @@ fn configure_from_manual(ensemble: &Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Restarts server 2 as a follower of server 1, or server 3 as the leader. In four turns, each gets a SIGTERM and a SIGKILL.
+/// Restarts either server 2 while server 1 leads, or server 3 while it leads itself. Over four turns,
+/// each gets one SIGTERM and one SIGKILL.
 fn restart(lab: &mut Lab, turn: usize) -> Result<()> {
     let (id, successor) = if turn.is_multiple_of(2) {
         (3, 3)

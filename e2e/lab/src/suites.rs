@@ -54,7 +54,7 @@ pub enum Suite {
     Kafka,
     /// ClickHouse with a replicated table.
     Clickhouse,
-    /// The same with Keeper's extensions, which Apache's servers ignore.
+    /// ClickHouse with Keeper's extensions enabled, which Apache's servers ignore.
     ClickhouseExtensions,
     /// Apache Solr with a replicated collection.
     Solr,
@@ -65,7 +65,7 @@ pub enum Suite {
 }
 
 impl Suite {
-    /// Its name in records and tables.
+    /// The suite's name in baseline files and result tables.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -108,7 +108,7 @@ impl Suite {
 enum Runner {
     /// Runs a client's own tests, or those with the given names.
     Client(fn(&Progress, &SuiteWorkspace, Option<&[String]>) -> Result<TestResults>),
-    /// Runs our steps with an application.
+    /// Runs this project's fault steps against an application.
     Application(fn(&Progress, Kind) -> Result<TestResults>),
 }
 
@@ -146,11 +146,11 @@ pub struct Plan {
     pub out: Option<PathBuf>,
 }
 
-/// Runs the suites and prints the tables.
+/// Runs the suites, and prints the result tables.
 ///
 /// # Errors
-/// When a suite cannot run, a test passes on Apache's servers and not on ours, a step of an application fails, or a
-/// test that is known to fail by chance does not.
+/// Fails if a suite cannot run, a test passes on Apache but not on Quorate, a step of an application fails, or the race
+/// of a known flaky test cannot be reproduced.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     if plan.flaky {
         return check_flaky(progress, &plan.kinds);
@@ -192,7 +192,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Unlike a client's tests, all steps with an application must pass on both servers.
+/// Checks that all steps of an application passed on both implementations. A client library's own tests may fail.
 fn check_steps(suite: Suite, comparison: &Comparison) -> Result<()> {
     let steps = [failed(&comparison.apache), failed(&comparison.quorate)].concat();
     ensure!(
@@ -258,10 +258,10 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
     })
 }
 
-/// Runs a suite. Each test has one try.
+/// Runs a suite against one server implementation. Failed tests are not retried.
 ///
 /// # Errors
-/// When it cannot run.
+/// Fails if the suite cannot run.
 pub fn run_one(
     progress: &Progress,
     suite: Suite,

@@ -101,10 +101,10 @@ pub(crate) struct LeaderChange {
     gone: Option<u8>,
 }
 
-/// Runs the plan and prints what came of it.
+/// Runs the leader change test, and prints the results.
 ///
 /// # Errors
-/// When a client of a server that stayed noticed anything.
+/// Fails if a client of a Quorate server that stayed up saw a disconnect, an error, or a lost or duplicated write or event.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let ours = plan.servers.saturating_sub(plan.apache);
     ensure!(ours > 0, "nobody to connect to");
@@ -219,7 +219,7 @@ fn change_leaders(
             continue;
         }
         let address = server.admin_address();
-        // The last server is Apache's if any is: every other time it is to lead.
+        // In a mixed ensemble, every second transfer targets the last server, which runs Apache.
         let has_target = plan.apache > 0 && n.is_multiple_of(2);
         let target = has_target.then(|| u8::try_from(plan.servers)).transpose()?;
         changes.push(LeaderChange {
@@ -249,7 +249,7 @@ fn change_leaders(
     Ok(changes)
 }
 
-/// Stops a server and starts it again.
+/// Stops a server with SIGKILL or SIGTERM, records the leader change and the expected disconnects, and restarts the server.
 fn stop_one(
     lab: &mut Lab,
     id: u8,

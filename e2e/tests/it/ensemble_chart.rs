@@ -24,7 +24,7 @@ fn ran(words: &[&str], values: Option<&Path>) -> Result<Output> {
     Ok(command.output()?)
 }
 
-/// Renders the manifest and the notes; both in one text, or the words of the refusal.
+/// Renders the chart's manifests and notes with a values file. The inner error is Helm's message if it rejects the values.
 fn render(values: &Path) -> Result<Result<String, String>> {
     let words = [
         "install",
@@ -38,7 +38,7 @@ fn render(values: &Path) -> Result<Result<String, String>> {
         return Ok(Err(String::from_utf8_lossy(&output.stderr).into_owned()));
     }
     let printed = String::from_utf8(output.stdout)?;
-    // What stands before is about the release, with the time.
+    // Skip the release metadata before `HOOKS:`, because it contains a timestamp.
     let at = printed
         .find("HOOKS:")
         .context("no hooks in what Helm printed")?;

@@ -8,20 +8,20 @@ use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 use quorate_testkit::tools::clients;
 
-/// A chart of this checkout.
+/// The path of a Helm chart in this repository.
 pub(crate) fn chart(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts");
     root.join(name)
 }
 
-/// Helm, brought if it is not there; without a cluster that it could reach.
+/// Returns a Helm command that cannot reach any cluster. Installs Helm if it is missing.
 pub(crate) fn helm() -> Result<Command> {
     let mut command = Command::new(clients::helm(&Progress::default())?);
     command.env("KUBECONFIG", "/dev/null");
     Ok(command)
 }
 
-/// The manifests of the operator's chart with these options.
+/// Renders the operator's chart with these Helm options, and returns each manifest.
 pub(crate) fn manifests(options: &[&str]) -> Result<Vec<String>> {
     let mut command = helm()?;
     command.args(["template", "quorate-operator"]);

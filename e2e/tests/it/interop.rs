@@ -34,7 +34,8 @@ use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Makes nodes of several kinds and sizes below `root`; more than a snapshot interval of them.
+/// Creates, changes and deletes znodes of various sizes below `root`. There are enough writes to trigger
+/// a snapshot at `snapCount=100`.
 pub(crate) fn write_some(address: SocketAddr, root: &str) -> Result<()> {
     let mut client = Client::connect(address, LIMIT)?;
     client.create(root, "grüße".as_bytes(), PERSISTENT)?;
@@ -54,7 +55,7 @@ pub(crate) fn write_some(address: SocketAddr, root: &str) -> Result<()> {
 /// The create flag of a persistent sequential znode.
 const SEQUENTIAL: i32 = 2;
 
-/// Lets each server lead or follow in turn, by killing whoever leads.
+/// Kills and restarts the leader three times, writes under each new leader, and checks that all trees are equal.
 fn turns(ensemble: &mut Ensemble, name: &str) -> Result<()> {
     for turn in 0..3 {
         let leader = ensemble.leader()?;
@@ -69,7 +70,7 @@ fn turns(ensemble: &mut Ensemble, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Reads the tree of every server, checks that they are equal, and returns it.
+/// Reads the tree of every server, checks that the trees are equal, and returns the first.
 fn equal_trees(ensemble: &Ensemble) -> Result<tree::Tree> {
     let mut first: Option<tree::Tree> = None;
     for address in ensemble.addresses() {

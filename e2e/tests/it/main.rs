@@ -17,7 +17,7 @@ mod twin;
 
 use std::path::Path;
 
-/// Where the binaries of this crate are.
+/// The directory with this crate's binaries.
 fn binaries() -> &'static Path {
     let program = Path::new(env!("CARGO_BIN_EXE_quorate-e2e-client"));
     program.parent().unwrap_or(program)

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::helm::manifests;
 
-/// The manifests of a kind.
+/// Returns the manifests of one Kubernetes `kind`.
 fn of_kind<'a>(manifests: &'a [String], kind: &str) -> Vec<&'a String> {
     let line = format!("\nkind: {kind}\n");
     let all = manifests.iter();
@@ -28,7 +28,7 @@ fn service_account_create_false_uses_named_existing_account() -> Result<()> {
     let all = manifests(&["--set", options])?;
     ensure!(of_kind(&all, "ServiceAccount").is_empty());
     let text = all.concat();
-    // Deployment and test; and who is bound to the roles.
+    // The Deployment and the Helm test pod must use the account, and so must every role binding.
     assert_eq!(text.matches("serviceAccountName: mine\n").count(), 2);
     let subjects = text.matches("  - kind: ServiceAccount\n").count();
     let mine = text
@@ -115,7 +115,7 @@ fn ensemble_permissions_aggregate_to_view_edit_and_admin_roles() -> Result<()> {
     Ok(())
 }
 
-/// `helm upgrade --reuse-values` brings the values of an older chart, which had none of these.
+/// `helm upgrade --reuse-values` passes the values of an older chart, which lack the newer keys.
 #[test]
 fn values_of_older_chart_render_same_manifests_as_defaults() -> Result<()> {
     let newer = [

@@ -4,12 +4,12 @@ use anyhow::{Context, Result, ensure};
 
 use crate::helm::manifests;
 
-/// The value of a field at the given depth of a manifest, in the simple form that the chart writes.
+/// Returns the rest of the first line of `manifest` that starts with `line`, which is an indented YAML key.
 fn field<'a>(manifest: &'a str, line: &str) -> Option<&'a str> {
     manifest.lines().find_map(|found| found.strip_prefix(line))
 }
 
-/// Kind, namespace and role of each binding.
+/// Returns the kind, namespace and role name of each `RoleBinding` and `ClusterRoleBinding`.
 fn bindings(manifests: &[String]) -> Result<Vec<(String, String, String)>> {
     let mut found = Vec::new();
     for manifest in manifests {
@@ -48,7 +48,7 @@ fn watch_namespaces_limits_role_bindings_to_listed_namespaces() -> Result<()> {
     let some = manifests(&["--set", "watchNamespaces={shop,quorate-system}"])?;
     let wanted = [
         binding("ClusterRoleBinding", "*", "quorate-operator-cluster"),
-        // Its Lease and its key; and the role for ensembles.
+        // The operator's namespace has two bindings: one for the operator's Lease and key, and one to manage ensembles.
         binding("RoleBinding", "quorate-system", "quorate-operator"),
         binding("RoleBinding", "quorate-system", "quorate-operator"),
         binding("RoleBinding", "shop", "quorate-operator"),

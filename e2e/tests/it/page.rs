@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// A long session timeout. The test clients send no pings, and are idle while the browser starts and runs.
 const SESSION: Duration = Duration::from_secs(600);
 
-/// The line of `zoo.cfg` that allows such sessions.
+/// The `zoo.cfg` line that allows sessions with the timeout [`SESSION`].
 fn long_sessions() -> String {
     format!("maxSessionTimeout={}", SESSION.as_millis())
 }
@@ -26,7 +26,8 @@ fn long_sessions() -> String {
 /// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
-/// A server alone, whose super is `super:pw`, with further lines of configuration.
+/// Starts a standalone server with the super user `super:pw` and these extra `zoo.cfg` lines. Also
+/// returns a client and the admin address.
 fn alone_with(lines: &[&str]) -> Result<(Ensemble, Client, SocketAddr)> {
     let lines = lines.iter().map(|line| (*line).to_owned());
     let settings = Settings {
@@ -42,19 +43,19 @@ fn alone_with(lines: &[&str]) -> Result<(Ensemble, Client, SocketAddr)> {
     Ok((ensemble, client, admin))
 }
 
-/// Opens the page as people do, who type in no more than the address.
+/// Opens the web UI through the root URL of the admin port, as a user would.
 fn open(browser: &Browser, admin: SocketAddr) -> Result<()> {
     browser.open(&format!("http://{admin}/"))
 }
 
-/// Logs in with the mouse.
+/// Fills in the login form, and clicks its button.
 fn log_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
     browser.fill("#user", user)?;
     browser.fill("#password", password)?;
     browser.click("#login-form button")
 }
 
-/// Status and head and body of an answer; `authorization` is the header of that name.
+/// Sends a GET request with an optional `Authorization` header. Returns the status code, and the whole response with its headers.
 fn get(admin: SocketAddr, path: &str, authorization: Option<&str>) -> Result<(u16, String)> {
     let mut stream = TcpStream::connect_timeout(&admin, LIMIT)?;
     stream.set_read_timeout(Some(LIMIT))?;
@@ -70,14 +71,14 @@ fn get(admin: SocketAddr, path: &str, authorization: Option<&str>) -> Result<(u1
     Ok((status.parse()?, text))
 }
 
-/// Nothing that the page did was wrong or forbidden.
+/// Checks that the browser console has no new errors or warnings.
 fn check_quiet(browser: &Browser) -> Result<()> {
     let problems = browser.problems()?;
     ensure!(problems.is_empty(), "{problems:?}");
     Ok(())
 }
 
-/// The page is as wide as the screen and no wider, whatever is in it.
+/// Checks that no content of the page is wider than the viewport.
 fn check_width(browser: &Browser) -> Result<()> {
     let script = "const over = [...document.querySelectorAll('main *')].filter((e) =>
                     e.checkVisibility() && e.getBoundingClientRect().right > innerWidth + 1

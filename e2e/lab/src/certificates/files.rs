@@ -68,7 +68,7 @@ impl Files {
     }
 }
 
-/// Makes the certificates. Returns the files of the chain and of the trust store.
+/// Issues the certificates of a case. Returns the file names of the certificate chain and of the trust store.
 fn certify(pki: &Pki, case: &Case) -> Result<(Vec<&'static str>, Vec<&'static str>)> {
     let ca = CertificateSpec {
         common_name: "ca",

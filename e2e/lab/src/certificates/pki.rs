@@ -42,7 +42,7 @@ impl Pki {
         self.0.join(file)
     }
 
-    /// Runs a program in the directory. No argument has a space.
+    /// Runs a command line in the PKI's directory. Arguments are split at whitespace, without quoting.
     pub(super) fn run(&self, line: &str) -> Result<()> {
         let (program, arguments) = line.split_once(' ').unwrap_or((line, ""));
         shell::run(
@@ -77,7 +77,7 @@ impl Pki {
         self.run(&line)
     }
 
-    /// Concatenates files.
+    /// Concatenates the files `parts` into the file `name`, and returns its path.
     pub(super) fn join(&self, name: &str, parts: &[&str]) -> Result<PathBuf> {
         let texts = parts.iter().map(|part| fs::read_to_string(self.path(part)));
         fs::write(self.path(name), texts.collect::<Result<String, _>>()?)?;
@@ -97,7 +97,7 @@ impl Pki {
         self.run(&format!("{ca} -gencrl -out ca.crl {more}"))
     }
 
-    /// Makes a CA, and returns a trust store with it.
+    /// Creates the default CA, and returns the path of a trust store that contains it.
     pub(crate) fn usual_authority(&self) -> Result<PathBuf> {
         self.issue(
             "ca",
@@ -112,7 +112,7 @@ impl Pki {
         self.join("trust.pem", &["ca.crt"])
     }
 
-    /// Returns a key store with a certificate of that CA for an address.
+    /// Issues a certificate for `address` from the default CA, and returns the path of its key store.
     pub(crate) fn usual_identity(&self, name: &str, address: IpAddr) -> Result<PathBuf> {
         let extensions = &format!("subjectAltName=IP:{address}");
         self.issue(

@@ -12,13 +12,13 @@ use quorate_testkit::random::Random;
 use crate::lab::drivers::{LIBRARIES, Library};
 use crate::lab::injector::{Cut, Effect, FOREVER, Fault};
 
-/// Number of the families of faults in [`effect`].
+/// Number of fault families that [`effect`] generates.
 const FAMILIES: u64 = 10;
 
-/// Number of the kinds of schedules: one for each family, and two with a lasting fault.
+/// Number of schedule kinds: one for each fault family, and two with a permanent fault.
 const STRATA: u64 = FAMILIES + 2;
 
-/// Number of the writes with which each library begins [`Traffic::Flood`].
+/// Number of writes in the burst with which each client library begins [`Traffic::Flood`].
 const FLOOD_BURST: u64 = 80;
 
 /// Size of a write of [`Behavior::Bulk`] in kilobits.
@@ -27,11 +27,11 @@ const BULK_KBIT: u64 = 400;
 /// The servers' settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Profile {
-    /// The official image's: `syncLimit` is 4 s.
+    /// The settings of the official Docker image: `syncLimit` is 4 s.
     Image,
-    /// The operator's: `syncLimit` is 10 s.
+    /// The settings that the operator generates: `syncLimit` is 10 s.
     Operator,
-    /// The operator's, without Quorate's heartbeats.
+    /// The settings that the operator generates, with Quorate's heartbeats disabled.
     NoHeartbeats,
 }
 
@@ -68,7 +68,7 @@ impl Behavior {
         matches!(self, Self::IdleHolder | Self::BusyHolder)
     }
 
-    /// True for the clients that only measure. Their own waits and disconnects are not counted.
+    /// True for the clients that exist only to take measurements. Their own waits and disconnects are not counted.
     pub(super) fn is_instrument(self) -> bool {
         matches!(self, Self::Rival | Self::Probe)
     }
@@ -78,7 +78,7 @@ impl Behavior {
 pub(super) struct ClientSpec {
     pub(super) library: Library,
     pub(super) behavior: Behavior,
-    /// The first server. The client fails over to the following positions.
+    /// Index of the server that the client connects to first. It fails over to the following servers, in order.
     pub(super) position: usize,
     pub(super) timeout: u64,
 }
@@ -90,7 +90,7 @@ pub(super) enum Traffic {
     Large,
     /// Large requests, a burst of 12 MB, and then 20 Mbit/s.
     Flood,
-    /// A tree of 20 MB, and 10 Mbit/s.
+    /// A tree of 20 MB, and steady writes of 10 Mbit/s.
     Steady,
 }
 
@@ -111,7 +111,7 @@ fn pick<T: Copy, const N: usize>(random: &mut Random, items: [T; N]) -> T {
     *random.choose(&items).expect("there are items")
 }
 
-/// Chooses the severity of a family's fault.
+/// Returns a fault of the given family, with a random severity.
 fn effect(random: &mut Random, family: u64) -> Effect {
     match family {
         0 => Effect::Delay {
@@ -176,8 +176,8 @@ impl Schedule {
         schedule
     }
 
-    /// The time at which a learner has been without news from its leader for longest: when the burst of a flood has
-    /// crossed a limited link, and otherwise when the first fault ends.
+    /// The time at which a learner lags furthest behind its leader: when the initial burst of writes has crossed a
+    /// bandwidth-limited link, and otherwise when the first fault ends.
     fn peak(&self) -> u64 {
         let peaks = self.faults.iter().map(|fault| {
             if let (Effect::Bandwidth { mbit }, Traffic::Flood) = (fault.effect, self.traffic) {
@@ -191,16 +191,17 @@ impl Schedule {
         peaks.min().unwrap_or_default()
     }
 
-    /// The same schedule, except that the last server loses its network just before the peak of the faults. Until then no
-    /// server can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
+    /// The same schedule, except that the last server loses its network just before the peak of the faults. Until then
+    /// no server can tell the two schedules apart. So if two clients hold one lock here, it was unsafe to keep serving
+    /// the lock holders in the original schedule too.
     pub(super) fn escalated(&self) -> Self {
         let (mut schedule, last) = (self.clone(), self.positions(1));
         let at = self.peak().saturating_sub(100);
-        // See `add_clients`.
+        // A kazoo client that keeps sending never times out, so no server can protect its lock (see `add_clients`).
         schedule
             .clients
             .retain(|c| (c.library, c.behavior) != (Library::Kazoo, Behavior::BusyHolder));
-        // An overlap depends on the phase of a holder's pings.
+        // Add many lock holders, because whether two clients hold a lock at once depends on the timing of the holder's pings.
         for library in [Library::Java, Library::Go].repeat(5) {
             for behavior in [Behavior::IdleHolder, Behavior::BusyHolder] {
                 schedule.clients.push(ClientSpec {
@@ -211,7 +212,7 @@ impl Schedule {
                 });
             }
         }
-        // A link that stayed saturated would delay the commit of an expiry, and so hide the overlap.
+        // End the bandwidth limit early. A saturated link would delay the commit of a session expiry, and so hide a lock overlap.
         for fault in &mut schedule.faults {
             if matches!(fault.effect, Effect::Bandwidth { .. }) && fault.time.contains(&at) {
                 fault.time.end = self.peak();
@@ -221,7 +222,7 @@ impl Schedule {
         schedule
     }
 
-    /// Whether a herd watches a large value. Its delays are comparable only under faults that slow all writes evenly.
+    /// Whether the trial measures watch latency, which is comparable only under faults that slow all writes evenly.
     pub(super) fn has_watchers(&self) -> bool {
         let is_even =
             |fault: &Fault| matches!(fault.effect, Effect::Delay { .. } | Effect::SlowDisk { .. });
@@ -234,7 +235,8 @@ impl Schedule {
         ends.filter(|end| *end != FOREVER).max().unwrap_or_default()
     }
 
-    /// The leader, the last learner, the leader with a follower, all learners, or all servers.
+    /// Selects the servers that a fault hits: the leader, the last learner, the leader and a follower,
+    /// all learners, or all servers.
     fn positions(&self, scope: u64) -> Range<usize> {
         match scope % 5 {
             0 => 0..1,
@@ -283,11 +285,11 @@ impl Schedule {
         }
     }
 
-    /// The leader is lost while all servers are degraded, and they stay so.
+    /// Adds a permanent degradation of all servers, during which the leader is killed or partitioned.
     fn add_degraded_election(&mut self, random: &mut Random, variant: u64) {
         let lasting = match variant % 5 {
             0 => {
-                // The slowest disks meet the tightest limits.
+                // Combine the slowest disks with the shortest `initLimit` and `syncLimit`.
                 self.profile = Profile::Image;
                 Effect::SlowDisk { fsync: 1200 }
             }
@@ -313,12 +315,12 @@ impl Schedule {
         );
     }
 
-    /// A learner catches up over a link that writes fill by up to a half.
+    /// Makes a learner catch up over a bandwidth-limited link, of which the write load uses up to half.
     fn add_degraded_rejoin(&mut self, variant: u64) {
         self.traffic = Traffic::Steady;
         let (mbit, learner) = (if variant % 5 == 2 { 50 } else { 20 }, self.positions(1));
         if variant.is_multiple_of(5) {
-            // The snapshot and the backlog fit into this profile's `initLimit`.
+            // This profile's `initLimit` is long enough to transfer the snapshot and the backlog.
             self.profile = Profile::Operator;
         }
         self.add(Effect::Bandwidth { mbit }, learner.clone(), 0..FOREVER);

@@ -39,7 +39,7 @@ impl<'a> Store<'a> {
         })
     }
 
-    /// Returns `None` if the trial is not stored and the deadline has passed.
+    /// Returns the cached result of a trial, or runs the trial. Returns `None` if it is not cached and the deadline has passed.
     pub(super) fn load_or_run(
         &self,
         schedule: &Schedule,
@@ -55,7 +55,7 @@ impl<'a> Store<'a> {
         let name = format!("{}-{key}/{lineup:?}-{build}-{round}", schedule.seed).to_lowercase();
         let directory = self.directory.join(&name);
         fs::create_dir_all(&directory)?;
-        // Two comparisons can need the same trial of Apache.
+        // Lock the trial's directory, because two concurrent comparisons can need the same Apache trial.
         let lock = File::open(&directory)?;
         lock.lock()?;
         let file = directory.join("result.json");

@@ -28,7 +28,7 @@ const TICK: Duration = Duration::from_millis(5);
 /// The time to recover is capped at this value.
 const RECOVERY_MAX_MS: u64 = 30_000;
 
-/// A recovery counts once it has lasted this long.
+/// The clients count as recovered once they have stayed healthy for this long.
 const STABLE_MS: u64 = 1000;
 
 /// Timeout of the steps that run without faults.
@@ -61,7 +61,7 @@ fn mix(schedule: &Schedule, lineup: Lineup) -> Mix {
 }
 
 fn settings(profile: Profile) -> Settings {
-    // The disks are in memory, so logs grow in small steps.
+    // The disks are in memory, so preallocate the transaction logs in small steps.
     let (mut extra, mut properties) = (vec!["preAllocSize=1024"], Vec::new());
     if profile == Profile::Image {
         extra.extend(["initLimit=5", "syncLimit=2"]);
@@ -222,7 +222,8 @@ fn check_servers(
     Ok([(Measure::LostWrites, lost), (Measure::StuckServers, stuck)])
 }
 
-/// Returns the leader's id. A bare quorum starts first, in which the schedule's leader has the highest id.
+/// Starts the servers, and returns the leader's id. A minimal quorum starts first, so that the intended leader has the
+/// highest id in the election.
 fn start_servers(lab: &mut Lab, schedule: &Schedule) -> Result<u8> {
     lab.ensemble.configure()?;
     let quorum = schedule.leader - schedule.voters / 2..=schedule.leader;
@@ -257,7 +258,7 @@ fn populate(leader: SocketAddr, schedule: &Schedule) -> Result<()> {
         .chain(values);
     client.multi(paths.map(|path| create_op(&path, &[])).collect())?;
     if schedule.traffic == Traffic::Steady {
-        // More transactions than a leader keeps for a DIFF.
+        // Write more transactions than a leader keeps for a DIFF sync, so that an empty server needs a snapshot.
         for n in 0..625 {
             client.create(&format!("/ballast-{n}"), &[1; 32_000], 0)?;
         }

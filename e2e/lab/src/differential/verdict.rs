@@ -1,4 +1,4 @@
-//! The measures of a trial, their noise margins, and the rule for "repeatably worse".
+//! Defines what a trial measures, the noise margin of each measure, and when Quorate counts as repeatably worse than Apache.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ use super::schedule::Schedule;
 /// A measure is repeatably worse if it is worse in this many rounds in a row.
 pub(super) const ROUNDS: usize = 3;
 
-/// A count or a time in milliseconds. Less is better.
+/// A quantity that a trial measures: a count, or a time in milliseconds. Lower is better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Measure {
     LostWrites,
@@ -22,7 +22,7 @@ pub(super) enum Measure {
     LongestWait,
     WithoutWrites,
     Recovery,
-    /// The median time from a write to its notification, on the server where that is longest.
+    /// The median time from a write to its watch notification, on the slowest server.
     WatchDelay,
     /// `Disconnects` of the clients that hold no lock.
     LocklessDisconnects,
@@ -60,7 +60,7 @@ impl Measure {
         }
     }
 
-    /// The highest value that is within the noise of Apache's.
+    /// The highest value that still counts as noise, given Apache's value of this measure.
     fn tolerated(self, apache: u64) -> u64 {
         let margin = match self {
             Self::LostWrites | Self::StuckServers => return apache,
@@ -133,8 +133,9 @@ fn lease_cost(schedule: &Schedule, apache: &Measurements, measure: Measure) -> u
     }
 }
 
-/// Judges rounds of Apache's result and the other lineup's. `is_pure` is true if the latter has only Quorate servers.
-/// The rounds after the first [`ROUNDS`] are of the escalated schedule, and count only for the guarantees.
+/// Returns the verdict for `rounds`, each of which has the measurements of Apache and of the compared ensemble.
+/// `is_pure` is true if that ensemble has only Quorate servers. The rounds after the first [`ROUNDS`] ran the escalated
+/// schedule, and count only for the safety guarantees.
 pub(super) fn judge(schedule: &Schedule, rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     for measure in [
         Measure::LostWrites,
@@ -185,7 +186,7 @@ mod tests {
     use super::Measure::{Disconnects, LockOverlap, LongestWait, LostWrites, Recovery};
     use super::*;
 
-    /// A flood saturates the links of the leader and a follower, which delays the renewal of leases.
+    /// The seed whose load saturates the links of the leader and a follower, which delays the renewal of session leases.
     const SATURATED_LINKS: u64 = 25;
 
     fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {

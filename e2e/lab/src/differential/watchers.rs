@@ -21,19 +21,19 @@ const SESSION: Duration = Duration::from_secs(40);
 
 enum Report {
     Written,
-    /// A watch has fired on the server at this position, so many ms after the leader received the write.
+    /// A watch has fired. The fields are the server's index, and the milliseconds since the leader received the write.
     Fired(usize, u64),
     Disconnected,
 }
 
-/// The running herd. Each thread ends with its next report after this value is dropped, or with its server.
+/// The running watcher clients. Each thread exits at its next report after this value is dropped, or when its server stops.
 pub(super) struct Watchers {
     reports: Receiver<Report>,
     servers: usize,
 }
 
 impl Watchers {
-    /// Connects watchers to each of `servers`, and starts to write through the first.
+    /// Connects watchers to each of `servers`, and starts a writer on the first server.
     pub(super) fn start(servers: &[SocketAddr]) -> Result<Self> {
         let (sender, reports) = mpsc::channel();
         let mut writer = Client::connect(*servers.first().context("no server")?, SESSION)?;
@@ -60,7 +60,7 @@ impl Watchers {
         Ok(Self { reports, servers })
     }
 
-    /// Adds the disconnects so far to `result`, and the median delay on the server where that is longest.
+    /// Adds the watchers' disconnects to `result`, and the median notification delay of the slowest server.
     pub(super) fn finish(self, result: &mut Measurements) {
         let mut delays = vec![Vec::new(); self.servers];
         for report in self.reports.try_iter() {
@@ -88,7 +88,7 @@ impl Watchers {
     }
 }
 
-/// Reports the results of `step` from a new thread, up to the first failure.
+/// Runs `step` in a loop on a new thread, and sends each result to `reports`, until the first failure.
 fn repeat(reports: &Sender<Report>, mut step: impl FnMut() -> Result<Report> + Send + 'static) {
     let reports = reports.clone();
     thread::spawn(move || {

@@ -15,7 +15,7 @@ pub(super) const WRITES: &str = "/writes";
 pub(super) const LOCKS: &str = "/locks";
 pub(super) const VALUES: &str = "/values";
 
-/// A gap between two acknowledged writes counts as time without writes as far as it exceeds this.
+/// Only the part of a gap between two acknowledged writes that exceeds this threshold counts as time without writes.
 const GAP_MS: u64 = 200;
 
 /// Delay between the starts of two clients, which spreads their pings and requests.
@@ -48,9 +48,9 @@ struct Session {
     failing_since: Option<u64>,
     /// The send time of the last request that succeeded.
     last_success: u64,
-    /// A lock is named after the request that created it.
+    /// The lock that the client holds, identified by the number of the request that created it.
     lock: Option<u64>,
-    /// A rival's last listing.
+    /// The locks in this client's last listing. Only used by [`Behavior::Rival`].
     listed: BTreeSet<u64>,
 }
 
@@ -64,7 +64,7 @@ impl Session {
             .min()
     }
 
-    /// The next operation, the interval between operations, and the limit of those in flight.
+    /// Returns the next operation, the interval between operations, and the maximum number of operations in flight.
     fn next_operation(&self, behavior: Behavior) -> Option<(Operation, u64, usize)> {
         Some(match behavior {
             Behavior::IdleHolder | Behavior::BusyHolder if self.lock.is_none() => {
@@ -94,7 +94,7 @@ pub(super) struct Workload {
     write_times: Vec<u64>,
     /// Each period in which a client was connected and so assumed that it held its lock: client, lock and period.
     held: Vec<(usize, u64, Range<u64>)>,
-    /// The time at which a rival first found each lock released.
+    /// For each lock, the time at which another client first saw that it was released.
     released: BTreeMap<u64, u64>,
     /// The names of the acknowledged nodes below [`WRITES`].
     pub(super) created: Vec<u64>,
@@ -117,7 +117,7 @@ impl Workload {
         }
     }
 
-    /// Ends the warm-up, and releases the bursts.
+    /// Ends the warm-up, and makes the initial bursts of the bulk writers due.
     pub(super) fn begin(&mut self, now: u64) {
         self.began = Some(now);
         self.values.clear();
@@ -212,7 +212,7 @@ impl Workload {
         }
         if state == "expired" && session.is_established {
             (session.lock, session.is_established) = (None, false);
-            // A new session may see an older tree.
+            // Forget the last listing, because a new session may see an older tree.
             session.listed.clear();
             count(Measure::ExpiredSessions);
         }
@@ -221,7 +221,7 @@ impl Workload {
         Ok(())
     }
 
-    /// `reply` has the listed children, and is `None` for a failure.
+    /// Handles the completion of a request. `reply` has the listed children, or is `None` if the request failed.
     fn on_reply(&mut self, id: usize, at: u64, request: u64, reply: Option<&[u64]>) -> Result<()> {
         let (_, session) = self.clients.get_mut(id).context("no such client")?;
         // kazoo can complete a request twice when it loses the connection.
@@ -318,7 +318,8 @@ impl Workload {
 mod tests {
     use super::*;
 
-    /// Plays comma-separated events. A bare time sends the requests that are due.
+    /// Feeds the comma-separated driver events of `script` to a workload. An entry that is only a time
+    /// sends the requests that are due.
     fn play(behaviors: &[Behavior], script: &str, end: u64) -> BTreeMap<Measure, u64> {
         let spec = |&behavior| ClientSpec {
             library: Library::Go,

@@ -34,7 +34,7 @@ const REMEDIES: [&str; 12] = [
     "make the directory writable",
 ];
 
-/// Whether a server says what to do.
+/// Whether a server's error message tells the administrator how to fix the problem.
 pub(super) fn names_remedy(said: &str) -> bool {
     REMEDIES.iter().any(|remedy| said.contains(remedy))
 }
@@ -53,7 +53,7 @@ pub(super) struct Outcomes {
 /// Damages each kind of file `samples` times.
 ///
 /// # Errors
-/// When a server does neither; the text says what was damaged how.
+/// Fails if the server neither recovers nor exits with a remedy. The error names the file and the damage.
 pub(super) fn run(
     progress: &Progress,
     place: &mut CorruptionFixture,
@@ -141,7 +141,7 @@ fn start(place: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// What the victim said since its directory was restored.
+/// Returns the log of the damaged server since its directory was last restored.
 fn said(place: &mut CorruptionFixture) -> String {
     let server = place.ensemble.server(VICTIM);
     let log = server.map(|server| server.log_path()).unwrap_or_default();

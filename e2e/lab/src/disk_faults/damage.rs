@@ -42,10 +42,10 @@ impl Role {
         Self::DynamicConfig,
     ];
 
-    /// The file with this role in a server's directory.
+    /// Returns the path of the file with this role in a server's directory.
     ///
     /// # Errors
-    /// When there is none and there must be one.
+    /// Fails if the role needs an existing snapshot, log or dynamic config, and there is none.
     pub(super) fn file(self, server: &Path) -> Result<PathBuf> {
         let data = server.join("data");
         let version_2 = data.join("version-2");
@@ -86,28 +86,29 @@ impl fmt::Display for Role {
     }
 }
 
-/// What is done to a file.
+/// A way to corrupt a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Damage {
-    /// One bit of one byte.
+    /// Flips one bit of the byte at offset `at`.
     Flip {
         at: usize,
         bit: u8,
     },
-    /// Only so many bytes stay.
+    /// Truncates the file to `to` bytes.
     Cut {
         to: usize,
     },
     Empty,
     Missing,
-    /// Bytes that nobody wrote, in place of all.
+    /// Replaces the whole content with unrelated bytes.
     Garbage,
 }
 
 impl Damage {
-    /// One of each kind, the others of flips and cuts at places that are drawn, `samples` in all.
+    /// Returns `samples` corruptions of a file: removal, emptying and garbage, and then bit flips and
+    /// truncations at random offsets.
     pub(super) fn choose(content: &[u8], samples: usize, random: &mut Random) -> Vec<Self> {
-        // A log is followed by zeros, which are no part of it.
+        // Ignore the zeros with which a transaction log is preallocated.
         let end = content.iter().rposition(|byte| *byte != 0);
         let len = end.map_or(0, |end| end + 1);
         let mut all = vec![Self::Missing, Self::Empty, Self::Garbage];
@@ -120,17 +121,17 @@ impl Damage {
                 Self::Flip { at, bit }
             });
         }
-        // With few samples, all kinds come to their turn over the files.
+        // If there are too many corruptions, drop random ones, so that each kind is still used on some file.
         while all.len() > samples {
             all.swap_remove(random.below(all.len()));
         }
         all
     }
 
-    /// Does it.
+    /// Applies this corruption to `file`.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails on an I/O error, or if the offset of a bit flip is past the end of the file.
     pub(crate) fn inflict(self, file: &Path) -> Result<()> {
         let mut content = fs::read(file).unwrap_or_default();
         match self {

@@ -33,10 +33,10 @@ pub(super) struct Device {
 }
 
 impl Device {
-    /// Makes a device that is good so far and mounts it.
+    /// Creates a healthy device, and mounts it at `path`.
     ///
     /// # Errors
-    /// When that is not allowed, or a program is missing.
+    /// Fails without the permission to mount, or if a required program is missing.
     pub(super) fn mounted_at(path: &Path) -> Result<Self> {
         let place = TempDir::new()?;
         let disk = BadDisk::mounted_at(place.path())?;
@@ -49,7 +49,8 @@ impl Device {
                 .arg(&image),
         )?;
         let found = said(Command::new("dumpe2fs").arg(&image))?;
-        // The first line of this name has their number, that of a group the ranges.
+        // The first "Free blocks" line of dumpe2fs has a count. The lines of the block groups have
+        // ranges, so take the first range.
         let free = found
             .lines()
             .filter_map(|line| line.trim().strip_prefix("Free blocks: "))
@@ -67,7 +68,7 @@ impl Device {
         Ok(device)
     }
 
-    /// From now on writes to files fail, or not any more.
+    /// Turns the failure of writes to data blocks on or off.
     pub(super) fn fail(&self, fails: bool) {
         self.disk.set(fails.then_some(Fault {
             call: Call::Write,
@@ -77,10 +78,10 @@ impl Device {
         }));
     }
 
-    /// What a restart of the machine does to the files: only what the device has is left.
+    /// Simulates a reboot by remounting the file system, which drops the page cache.
     ///
     /// # Errors
-    /// When a file is still open.
+    /// Fails if a file is still open.
     pub(super) fn restart(&self) -> Result<()> {
         linux::unmount(&self.mounted_at)?;
         self.mount()

@@ -1,5 +1,5 @@
-//! Fixture for the corruption tests: three servers that have every kind of file on disk, and a copy from which the
-//! victim's directory is restored.
+//! Fixture for the corruption tests: three servers that have every kind of file on disk, and an intact copy of the
+//! directory of the victim, the server whose files are corrupted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,12 +40,12 @@ pub(super) struct CorruptionFixture {
 }
 
 impl CorruptionFixture {
-    /// Makes several epochs, snapshots, logs and configs, and stops the victim.
+    /// Starts an ensemble, writes until it has several epochs, snapshots, logs and configs, and stops the victim server.
     ///
     /// # Errors
-    /// When a server does not come up.
+    /// Fails if a server does not start.
     pub(super) fn prepare() -> Result<Self> {
-        // Small files, so that a place in one is seldom in its padding.
+        // Keep the files small, so that a random offset rarely falls into their padding.
         let settings = Settings {
             extra: [
                 "snapCount=250",
@@ -82,7 +82,7 @@ impl CorruptionFixture {
         })
     }
 
-    /// The victim's directory.
+    /// The directory of the server whose files are corrupted.
     ///
     /// # Errors
     /// When there is no such server.
@@ -90,10 +90,10 @@ impl CorruptionFixture {
         directory(&mut self.ensemble)
     }
 
-    /// Stops all servers, keeps their directories, and returns where they are.
+    /// Stops all servers, keeps their directories for debugging, and returns the path.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if a server cannot be killed.
     pub(super) fn keep(mut self) -> Result<String> {
         for server in &mut self.ensemble.servers {
             if server.is_started() {
@@ -103,20 +103,20 @@ impl CorruptionFixture {
         Ok(self.ensemble.keep().display().to_string())
     }
 
-    /// Puts the victim's directory back as it was.
+    /// Restores the victim server's directory from the intact copy.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails on an I/O error.
     pub(super) fn restore(&mut self) -> Result<()> {
         let directory = self.directory()?;
         fs::remove_dir_all(&directory)?;
         copy(self.good.path(), &directory)
     }
 
-    /// Writes one more node, while the victim is away.
+    /// Creates one more znode while the victim server is stopped.
     ///
     /// # Errors
-    /// When the two others do not take it.
+    /// Fails if the two running servers do not commit the write.
     pub(super) fn write_late(&mut self) -> Result<()> {
         self.late += 1;
         let address = self.ensemble.server(1)?.client_address();
@@ -126,10 +126,10 @@ impl CorruptionFixture {
         Ok(())
     }
 
-    /// Checks that the victim has everything, as the others do.
+    /// Checks that all digests are equal, and that the victim server has the znodes that were created while it was stopped.
     ///
     /// # Errors
-    /// When not.
+    /// Fails if a digest differs or a znode is missing.
     pub(super) fn check(&mut self) -> Result<()> {
         check::equal_digests(&self.ensemble)?;
         let address = self.ensemble.server(VICTIM)?.client_address();
@@ -144,10 +144,10 @@ impl CorruptionFixture {
         Ok(())
     }
 
-    /// Checks every acknowledged write on the victim.
+    /// Checks that the victim server has every write that was acknowledged before it stopped.
     ///
     /// # Errors
-    /// When one is lost.
+    /// Fails if a write is missing.
     pub(super) fn check_all(&mut self) -> Result<()> {
         let address = self.ensemble.server(VICTIM)?.client_address();
         self.acknowledged.check(address)
@@ -159,10 +159,10 @@ fn directory(ensemble: &mut Ensemble) -> Result<PathBuf> {
     Ok(data.parent().context("no directory")?.to_owned())
 }
 
-/// Lets the members move into dynamic files.
+/// Sends a `reconfig` with unchanged members, which makes each server write a new dynamic config file.
 ///
 /// # Errors
-/// When they do not.
+/// Fails if the `reconfig` fails.
 pub(super) fn reconfigure(ensemble: &mut Ensemble) -> Result<()> {
     let members: Vec<String> = ensemble
         .servers
@@ -181,7 +181,7 @@ pub(super) fn reconfigure(ensemble: &mut Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Copies a directory recursively, without the server's output.
+/// Copies a directory recursively, except for `server.log`.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {

@@ -22,10 +22,10 @@ const NODE_LEN: usize = 10_000;
 /// Number of znodes created before the disk fails.
 const NODES: usize = 5;
 
-/// Lets the disk of a server that stands alone fail, and the machine restart after that.
+/// Fails the disk of a standalone server, restarts the server, and then simulates a reboot.
 ///
 /// # Errors
-/// When something is lost that was said to be there.
+/// Fails if a znode that the server has served is lost.
 pub(super) fn run(progress: &Progress) -> Result<()> {
     let settings = Settings {
         extra: vec!["preAllocSize=16".to_owned()],

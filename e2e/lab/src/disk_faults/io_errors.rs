@@ -81,10 +81,10 @@ const MORE_READS: [&str; 6] = [
     ".dynamic.",
 ];
 
-/// Runs all cases, or those of a short form; returns how many there were.
+/// Runs all I/O error cases, or a subset if `short` is set. Returns the number of cases.
 ///
 /// # Errors
-/// When a server neither stops nor says what to do, or something is lost.
+/// Fails if the server does not exit when it must, names no remedy, or loses a write.
 pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     let settings = Settings {
         extra: [
@@ -127,7 +127,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
         done += 1;
     }
     progress.say(format!("{done} kinds of failing calls"));
-    // A server's end must not be held up by its disk.
+    // Kill the servers before the faulty disk is unmounted, so that it cannot block their exit.
     let acknowledged = scenario.load.stop()?;
     check::all(&scenario.ensemble, &acknowledged)?;
     for server in &mut scenario.ensemble.servers {
@@ -165,7 +165,7 @@ impl Scenario {
         if matches!(occasion, Trigger::Start | Trigger::FirstStart) {
             self.ensemble.server(VICTIM)?.terminate()?;
         }
-        // The server that runs keeps its place in the file.
+        // Truncate the server's output in place, because a running server keeps the file open.
         fs::OpenOptions::new().write(true).open(&log)?.set_len(0)?;
         if occasion == Trigger::FirstStart {
             let data = self.ensemble.server(VICTIM)?.data_directory();
@@ -199,7 +199,7 @@ impl Scenario {
         self.ensemble.wait_serving()
     }
 
-    /// The server stops by itself.
+    /// Waits until the server with the faulty disk exits by itself, with a failure status.
     fn ended(&mut self) -> Result<()> {
         let server = self.ensemble.server(VICTIM)?;
         let status = server.process()?.wait(LIMIT)?;
@@ -207,7 +207,7 @@ impl Scenario {
         server.kill()
     }
 
-    /// It says which file, and what to do.
+    /// Checks that the server's log names the faulty file and a remedy.
     fn named(&mut self, fault: Fault) -> Result<()> {
         let server = self.ensemble.server(VICTIM)?;
         let directory = server.config_path();

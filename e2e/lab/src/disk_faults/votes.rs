@@ -49,11 +49,11 @@ enum Fault {
 }
 
 impl Fault {
-    /// The damage to a file whose content ends at `end`.
+    /// Returns the corruption to apply to a file whose content ends at offset `end`.
     fn damage(self, end: usize) -> Damage {
         let at = match self {
             Self::FlipAtTenths(tenths) => end * tenths / 10,
-            // In the digest, which stands before the end mark.
+            // This byte is in the record's digest, just before the end-of-record marker.
             Self::FlipInLastRecord => end.saturating_sub(2),
             Self::Removed => return Damage::Missing,
         };
@@ -69,10 +69,10 @@ const CASES: [(Role, Fault); 5] = [
     (Role::NewestLog, Fault::FlipAtTenths(5)),
 ];
 
-/// Runs all cases, or the first three; returns how many.
+/// Runs all cases, or the first three if `short` is set. Returns the number of cases.
 ///
 /// # Errors
-/// When the two serve, or something is lost.
+/// Fails if the lagging server and the corrupt server form a quorum, or a write is lost.
 pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     let settings = Settings {
         extra: vec!["snapCount=100".to_owned(), "preAllocSize=16".to_owned()],
@@ -137,7 +137,7 @@ fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result
         )??;
         ensemble.server(WHOLE)?.kill()?;
         ensemble.server(VICTIM)?.kill()?;
-        // The log may have rolled, or a snapshot ended, between the look and the kill.
+        // Check again: the log may have rolled, or a snapshot may have completed, just before the kill.
         if needs_newest_log(directory)? {
             return Ok(());
         }
@@ -148,8 +148,8 @@ fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result
     bail!("the log of server {VICTIM} rolled just before each of {KILLS_MAX} kills")
 }
 
-/// Whether the newest log has several records and no snapshot has any of them. A server rightly ignores
-/// damage that a snapshot covers.
+/// Whether the newest log has several records, none of which is in a snapshot. A server correctly
+/// ignores damage that a snapshot covers.
 fn needs_newest_log(directory: &Path) -> Result<bool> {
     let log = Role::NewestLog.file(directory)?;
     let snapshot = Role::NewestSnapshot.file(directory)?;
@@ -159,7 +159,7 @@ fn needs_newest_log(directory: &Path) -> Result<bool> {
     Ok(covered < first && written(&log)? >= LOG_LEN_MIN)
 }
 
-/// Bytes of a file without the zeros at its end.
+/// Returns the offset of the last non-zero byte of a file.
 fn written(file: &Path) -> Result<usize> {
     let content = fs::read(file)?;
     Ok(content.iter().rposition(|byte| *byte != 0).unwrap_or(0))

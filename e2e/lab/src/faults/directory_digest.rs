@@ -10,10 +10,10 @@ use sha2::{Digest, Sha256};
 /// Maps each relative path to the SHA-256 of its content, or to `None` for a directory.
 pub type Content = BTreeMap<String, Option<Vec<u8>>>;
 
-/// Reads a directory tree.
+/// Hashes every file below `root`.
 ///
 /// # Errors
-/// As the system's.
+/// Fails on an I/O error.
 pub fn directory(root: &Path) -> Result<Content> {
     let mut content = Content::new();
     let mut todo = vec![root.to_owned()];

@@ -64,10 +64,10 @@ enum Port {
     Election,
 }
 
-/// Sends the garbage to three servers and checks that they serve on.
+/// Sends malformed frames to three servers, and checks that they keep serving.
 ///
 /// # Errors
-/// When one ended, restarted or grew, or does not serve.
+/// Fails if a server exits, stops serving, or grows by too much memory.
 pub fn run(progress: &Progress, plan: Plan) -> Result<()> {
     progress.say(format!(
         "garbage: quorate-e2e garbage --kind {} --frames {} --seed {}",
@@ -151,7 +151,7 @@ fn send_all(ensemble: &Ensemble, plan: Plan) -> Result<[usize; 3]> {
             _ => Port::Election,
         };
         let server = match port {
-            // Only a leader listens there.
+            // Only the leader accepts connections on the quorum port.
             Port::Quorum => ensemble.servers.iter().find(|server| server.id == leader),
             Port::Client | Port::Election => random.choose(&ensemble.servers),
         };
@@ -170,8 +170,7 @@ fn send_all(ensemble: &Ensemble, plan: Plan) -> Result<[usize; 3]> {
     Ok(sent)
 }
 
-/// Sends one bad frame, behind some real ones in half of the cases, and waits until the server has
-/// dealt with it.
+/// Sends one malformed frame, preceded by valid frames in half of the cases, and waits until the server has handled it.
 fn send(address: SocketAddr, port: Port, random: &mut Random) -> io::Result<()> {
     let mut stream = TcpStream::connect_timeout(&address, IO_LIMIT)?;
     stream.set_write_timeout(Some(IO_LIMIT))?;
@@ -189,7 +188,7 @@ fn send(address: SocketAddr, port: Port, random: &mut Random) -> io::Result<()> 
     bytes.extend_from_slice(&garbage(&real, random));
     stream.write_all(&bytes)?;
     stream.shutdown(Shutdown::Write)?;
-    // Whatever it answers is fine, and so is a reset; it only has to be done with us.
+    // Wait for the server to close the connection. Any response is acceptable, and so is a reset.
     drop(io::copy(&mut stream.take(ANSWER_LEN_MAX), &mut io::sink()));
     Ok(())
 }
@@ -221,7 +220,7 @@ fn garbage(real: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
             return frame;
         }
     };
-    // Not only the frame's own length: any word may be the length of a field.
+    // Overwrite either the frame's length prefix or a random 4-byte word, which may be the length of a field.
     let words = frame.len() / 4;
     let at = if random.below(2) == 0 {
         0
@@ -234,7 +233,7 @@ fn garbage(real: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
     frame
 }
 
-/// Frames as real peers send them; the first one opens the connection.
+/// Returns valid frames for the port's protocol. The first frame is the handshake.
 fn real_frames(port: Port) -> Vec<Vec<u8>> {
     match port {
         Port::Client => client_frames(),

@@ -35,10 +35,10 @@ pub(super) struct CheckResult {
 pub(super) struct Checker(PathBuf);
 
 impl Checker {
-    /// Builds it where it is not there, and sees that it refuses what it must.
+    /// Builds the checker unless it is cached, and self-tests it on valid and invalid example histories.
     ///
     /// # Errors
-    /// When there is no Go, or it takes bad histories for good ones.
+    /// Fails if Go is missing, or the checker misjudges an example.
     pub(super) fn ready(progress: &Progress, scratch: &Path) -> Result<Self> {
         let checker = Self(go_compiler::build(progress, "histories", &SOURCES)?);
         let good = examples::good().into_iter().map(|example| (example, true));
@@ -57,10 +57,10 @@ impl Checker {
         Ok(checker)
     }
 
-    /// Checks a history.
+    /// Checks that the history in a file is linearizable.
     ///
     /// # Errors
-    /// When it is not linearizable, or the search does not end; a picture is then beside it.
+    /// Fails if it is not, or if the search times out. An HTML visualization is then written next to the file.
     pub(super) fn check(&self, history: &Path) -> Result<CheckResult> {
         let picture = history.with_extension("html");
         let output = Command::new(&self.0)

@@ -79,7 +79,7 @@ impl Shared {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// The nodes of all generations so far.
+    /// Returns the paths of all znodes that the clients may have used so far.
     pub(super) fn keys(&self) -> Vec<String> {
         let last = self.generation();
         (0..=last)
@@ -97,16 +97,16 @@ impl Shared {
     }
 }
 
-/// A client, with everything that it did so far.
+/// A test client, and the operations that it has recorded.
 pub(super) struct Recorder {
     shared: Arc<Shared>,
     random: Random,
-    /// Its number in the history.
+    /// The client's id in the history.
     number: usize,
-    /// Position of its server.
+    /// Index of the server that the client uses.
     at: usize,
     written: usize,
-    /// The version of some node that it saw last.
+    /// The last version that the client saw on any znode, used as the expected version of conditional writes.
     version: i32,
     operations: Vec<Operation>,
 }
@@ -125,10 +125,10 @@ impl Recorder {
         }
     }
 
-    /// Works until it is asked to stop, and returns what it did.
+    /// Runs random operations until the stop flag is set, and returns the recorded operations.
     ///
     /// # Errors
-    /// When a server answered what it never may.
+    /// Fails if a server returns an unexpected error or a malformed reply.
     pub(super) fn run(mut self) -> Result<Vec<Operation>> {
         let mut session: Option<(ConnectResponse, i32)> = None;
         while !self.shared.stopped() {
@@ -140,11 +140,11 @@ impl Recorder {
                 continue;
             };
             if self.work(&mut client)? {
-                // Whether the session ends now or by its time-out makes no difference.
+                // Ignore an error: the session then expires by its timeout instead.
                 drop(client.close());
                 break;
             }
-            // Half of the time it goes on with the session, which another server may not want.
+            // Half of the time, try to resume the session on the next connection. The server may reject it.
             if self.random.below(2) == 0 {
                 session = Some((client.session().clone(), client.next_xid()));
             }
@@ -182,14 +182,14 @@ impl Recorder {
         })
     }
 
-    /// The next server; half of the time the same again, which may be the one that lost its leader.
+    /// Moves to the next server, or half of the time stays with the same server, which may have lost its leader.
     fn turn(&mut self) {
         let step = self.random.below(2);
         let next = (self.at + step).checked_rem(self.shared.addresses.len());
         self.at = next.unwrap_or_default();
     }
 
-    /// Returns whether it stopped because it was asked to, rather than lose its connection.
+    /// Runs random operations on one connection. Returns true when the stop flag is set, and false if the connection is lost.
     fn work(&mut self, client: &mut Client) -> Result<bool> {
         while !self.shared.stopped() {
             let n = self.random.below(KEYS);
@@ -220,7 +220,7 @@ impl Recorder {
         }
     }
 
-    /// Returns whether the connection is still good.
+    /// Syncs, reads `key` and records the result. Returns false if the connection is lost.
     fn read(&mut self, client: &mut Client, key: String) -> Result<bool> {
         let mut operation = self.operation(key, "read");
         let outcome = client
@@ -242,7 +242,7 @@ impl Recorder {
         Ok(true)
     }
 
-    /// As [`Recorder::read`].
+    /// Sends the write `op` and records the result. Returns false if the connection is lost.
     fn write(&mut self, client: &mut Client, key: String, op: &'static str) -> Result<bool> {
         self.written += 1;
         let mut operation = self.operation(key, op);
@@ -273,7 +273,7 @@ impl Recorder {
             Err(Failure::Refused(NO_NODE)) => operation.result = "none",
             Err(Failure::Refused(BAD_VERSION)) => {
                 operation.result = "version";
-                // Some other one, or it would never be right again.
+                // Guess another version, or every later conditional write would fail too.
                 self.version = i32::try_from(self.random.below(8))?;
             }
             Err(Failure::Refused(NODE_EXISTS)) => operation.result = "exists",

@@ -9,7 +9,7 @@ const SECOND: (u64, Option<u64>) = (2, Some(3));
 const THIRD: (u64, Option<u64>) = (4, Some(5));
 const FOURTH: (u64, Option<u64>) = (6, Some(7));
 
-/// Histories that are right.
+/// Linearizable histories, which the checker must accept.
 pub(super) fn good() -> Vec<Example> {
     vec![
         (
@@ -31,7 +31,7 @@ pub(super) fn good() -> Vec<Example> {
     ]
 }
 
-/// Histories that no good server makes.
+/// Non-linearizable histories, which the checker must reject.
 pub(super) fn bad() -> Vec<Example> {
     vec![
         (
@@ -94,7 +94,7 @@ fn open(value: &str) -> Operation {
     operation("set", value, (2, None), "", (0, 0))
 }
 
-/// A write that wants version 0 and runs beside others.
+/// A conditional write that expects version 0, and is concurrent with the other operations.
 fn guarded(result: &'static str, version: i32, zxid: i64) -> Operation {
     Operation {
         expected: 0,

@@ -36,10 +36,10 @@ pub(super) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Does harm until `end`, and makes everything good again.
+    /// Injects random faults until `end`, and then heals the network and restarts the stopped servers.
     ///
     /// # Errors
-    /// When a server ends of itself or does not come back.
+    /// Fails if a server exits by itself or does not recover.
     pub(super) fn run(&mut self, end: Instant) -> Result<()> {
         while Instant::now() < end {
             self.wait_at_most(CALM_MORE_MS);
@@ -72,7 +72,7 @@ impl Nemesis<'_> {
         thread::sleep(CALM + Duration::from_millis(more));
     }
 
-    /// The leader half of the time, else anyone.
+    /// Chooses the leader half of the time, and otherwise a random server.
     fn victim(&mut self) -> Result<u8> {
         let ids = self.lab.ids();
         if self.lab.random.below(2) == 0
@@ -86,7 +86,7 @@ impl Nemesis<'_> {
     fn victims(&mut self) -> Result<Vec<u8>> {
         let first = self.victim()?;
         let mut victims = vec![first];
-        // Now and then so many that a quorum is gone.
+        // Sometimes choose more servers, even enough to lose the quorum.
         while self.lab.random.below(3) == 0 {
             let next = self.victim()?;
             if !victims.contains(&next) {
@@ -140,7 +140,7 @@ impl Nemesis<'_> {
         self.lab.network()?.heal()
     }
 
-    /// Some links lose what is sent in one direction.
+    /// Drops all packets in one direction on a few random links, for a random time.
     fn cut_links(&mut self) -> Result<()> {
         self.count("one-way cuts");
         for _ in 0..=self.lab.random.below(3) {
@@ -154,7 +154,7 @@ impl Nemesis<'_> {
         self.heal_links()
     }
 
-    /// Links are slow until they are healed, while other things happen.
+    /// Slows the links of some servers. They stay slow during the following faults, until the links are healed.
     fn slow(&mut self) -> Result<()> {
         self.count("slow links");
         for id in self.victims()? {
@@ -196,7 +196,7 @@ impl Nemesis<'_> {
     }
 }
 
-/// Only who is on the same machine may ask, so a thread goes there.
+/// Requests a leadership transfer from a thread in the server's network namespace, because only loopback clients may do so.
 fn transfer(namespace: PathBuf, port: u16) -> Result<String> {
     let there = thread::spawn(move || -> Result<String> {
         let file = File::open(&namespace)?;

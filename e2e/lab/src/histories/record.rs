@@ -14,7 +14,7 @@ pub(super) struct Operation {
     pub(super) client: usize,
     /// Path of the node.
     pub(super) key: String,
-    /// `read`, `create`, `set`, `delete`.
+    /// The operation: `read`, `create`, `set` or `delete`.
     pub(super) op: &'static str,
     /// The data written, unique to this operation.
     pub(super) value: String,
@@ -25,7 +25,7 @@ pub(super) struct Operation {
     /// Time of the response, or `None` if the outcome is unknown.
     #[serde(rename = "return")]
     pub(super) end: Option<u64>,
-    /// `ok`, `exists`, `none`, `version`.
+    /// The result: `ok`, `exists` (`NodeExists`), `none` (`NoNode`) or `version` (`BadVersion`).
     pub(super) result: &'static str,
     /// The data that a read returned.
     pub(super) seen: String,
@@ -45,8 +45,8 @@ impl Operation {
     }
 }
 
-/// Removes the reads that an Apache server answered in an older epoch than one from which a client already had an
-/// answer. Apache's `sync` does not confirm the leader, so these may be stale. Returns how many were removed.
+/// Removes the reads that an Apache server answered in an old epoch, after some client had already seen a newer epoch.
+/// Apache's `sync` does not confirm the leader, so these reads may be stale. Also returns how many were removed.
 pub(super) fn without_deposed(
     mut operations: Vec<Operation>,
     is_apache: impl Fn(u8) -> bool,
@@ -70,7 +70,7 @@ pub(super) fn without_deposed(
     (operations, taken)
 }
 
-/// Writes a history.
+/// Writes the operations to `path` as JSON lines.
 ///
 /// # Errors
 /// When the file cannot be written.

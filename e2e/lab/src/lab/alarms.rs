@@ -25,7 +25,8 @@ fn is_caused_by_apache(server: &Server, line: &str) -> bool {
     line.contains(NEWER_THAN_LOG) && server.unfinished_snapshots.iter().any(is_named)
 }
 
-/// Returns the first alarm of any process that has run as this server, unless a stopped Apache server has caused it.
+/// Returns the first report of lost or damaged data in the server's log, across restarts. Reports of a snapshot that a
+/// stopped Apache server left unfinished are ignored.
 ///
 /// # Errors
 /// When the log cannot be read.
@@ -38,10 +39,10 @@ pub fn first(server: &Server) -> Result<Option<String>> {
         .map(str::to_owned))
 }
 
-/// Checks that no server has reported damage, refused a leader, or asked for a person.
+/// Checks that no server has reported damage, refused a leader, or asked for manual intervention.
 ///
 /// # Errors
-/// When one has; the text quotes its message.
+/// Fails with the first such log message.
 pub fn check_none(ensemble: &Ensemble) -> Result<()> {
     for server in &ensemble.servers {
         if let Some(line) = first(server)? {
@@ -51,7 +52,7 @@ pub fn check_none(ensemble: &Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Lists the directories with files that the servers have set aside, which only a person deletes.
+/// Lists the `quorate-set-aside.*` directories, into which servers move files for an administrator to inspect and delete.
 ///
 /// # Errors
 /// When a data directory cannot be read.

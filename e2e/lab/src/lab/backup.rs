@@ -18,7 +18,7 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// The program with nothing in its environment that could name another store.
+    /// Returns a `quorate` command for this backup. Its environment is cleared, so that it cannot reach another object store.
     ///
     /// # Errors
     /// Fails if the binary is missing.
@@ -29,7 +29,7 @@ impl Backup {
         Ok(command)
     }
 
-    /// An agent for a server of either kind.
+    /// Returns the command of a backup agent with default options, for a Quorate or an Apache server.
     ///
     /// # Errors
     /// Fails if the binary is missing.
@@ -43,7 +43,7 @@ impl Backup {
         Ok(command)
     }
 
-    /// An agent that uploads every second.
+    /// Returns the command of a backup agent that uploads the transaction log every second.
     ///
     /// # Errors
     /// Fails if the binary is missing.
@@ -74,7 +74,8 @@ impl Backup {
         shell::run(command.arg("--to").arg(to).args(options)).map(drop)
     }
 
-    /// The tree of a server that starts from a restore. The inner error is the restore's refusal.
+    /// Restores the backup, starts a server from it, and returns that server's tree. The inner error
+    /// means that the restore failed.
     ///
     /// # Errors
     /// Fails if the server does not serve.

@@ -6,22 +6,21 @@ use quorate_testkit::peers::ensemble::START_LIMIT;
 use quorate_testkit::peers::tree::{self, Tree};
 use quorate_testkit::peers::{Ensemble, Kind, admin, wait_for};
 
-/// Checks the acknowledged writes on every server, and that all servers hold the same.
+/// Checks that every server has all acknowledged writes, and that the trees are equal.
 ///
 /// # Errors
-/// When not.
+/// Fails if a write is missing or the trees differ.
 pub fn all(ensemble: &Ensemble, acknowledged: &Acknowledged) -> Result<()> {
     equal_digests(ensemble)?;
-    // Sessions come and go with each reading, but they leave no nodes.
+    // Each read opens and closes a session, but creates no znodes, so the trees stay comparable.
     let found = tree::read_all(&ensemble.addresses())?;
     trees(ensemble, &found, acknowledged)
 }
 
-/// Checks what the servers were found to hold, in their order: each has the acknowledged writes, and all
-/// have the same.
+/// Checks that each of `trees`, given in the order of the servers, has all acknowledged writes, and that the trees are equal.
 ///
 /// # Errors
-/// When not.
+/// Fails if a write is missing or the trees differ.
 pub fn trees(ensemble: &Ensemble, trees: &[Tree], acknowledged: &Acknowledged) -> Result<()> {
     for (server, tree) in ensemble.servers.iter().zip(trees) {
         acknowledged
@@ -36,10 +35,10 @@ pub fn trees(ensemble: &Ensemble, trees: &[Tree], acknowledged: &Acknowledged) -
     Ok(())
 }
 
-/// Waits until all servers of this project have the same digest at the same zxid.
+/// Waits until all Quorate servers have applied the same zxid, and checks that their digests are equal.
 ///
 /// # Errors
-/// When they do not agree.
+/// Fails if the zxids do not converge or the digests differ.
 pub fn equal_digests(ensemble: &Ensemble) -> Result<()> {
     let ours = || {
         ensemble

@@ -14,8 +14,8 @@ pub(crate) enum Cause {
     /// The client's server became a follower under an Apache leader. That leader treats the reconnected server as a
     /// different one, and rejects each session's first write with SessionMoved.
     PromotedUnderApache,
-    /// The leader of a mixed ensemble stopped without sealing its epoch. Apache's servers keep no record of moved
-    /// sessions, so no suspended connection can resume.
+    /// The leader of a mixed ensemble stopped abruptly, without sealing its epoch. Apache's servers keep no record of
+    /// moved sessions, so no connection that was suspended for the election can resume.
     UnsealedEpoch,
 }
 
@@ -42,7 +42,7 @@ impl Downtimes {
         }
     }
 
-    /// Returns `None` for an unexpected disconnect.
+    /// Returns the expected cause of a disconnect from `server` at `at_ms`, or `None` if the disconnect is unexpected.
     pub(crate) fn cause(&self, at_ms: u64, server: u16) -> Option<Cause> {
         let windows = self.windows.iter();
         let matching = windows.filter(|(_, own, time)| *own == server && time.contains(&at_ms));

@@ -44,7 +44,7 @@ pub(crate) const LIBRARIES: [Library; 3] = [Library::Java, Library::Kazoo, Libra
 /// Capacity of the event queue. It exceeds the number of requests in flight.
 const EVENTS_MAX: usize = 16_384;
 
-/// The running drivers. Dropping them kills them.
+/// The running driver processes, one for each client library. They are killed on drop.
 pub(crate) struct Drivers {
     children: Vec<(Library, Child)>,
     pub(crate) events: Receiver<String>,

@@ -15,7 +15,7 @@ impl Lab {
     /// Sends SIGKILL to these servers.
     ///
     /// # Errors
-    /// When one does not run.
+    /// Fails if a server is not running.
     pub fn kill(&mut self, ids: &[u8]) -> Result<()> {
         for id in ids {
             self.server(*id)?.kill()?;
@@ -24,19 +24,19 @@ impl Lab {
         Ok(())
     }
 
-    /// Sends SIGTERM to a server, and waits until it has ended.
+    /// Sends SIGTERM to a server, and waits until it has exited.
     ///
     /// # Errors
-    /// When it does not run, or does not end.
+    /// Fails if the server is not running, or does not exit.
     pub fn terminate(&mut self, id: u8) -> Result<()> {
         self.faults += 1;
         self.server(id)?.terminate().map(drop)
     }
 
-    /// Partitions these servers from the others, until the network is healed. Clients reach all.
+    /// Partitions these servers from the others, until the network is healed. Clients can still reach all servers.
     ///
     /// # Errors
-    /// When there is no network.
+    /// Fails if the lab was created on loopback.
     pub fn partition(&mut self, ids: &[u8]) -> Result<()> {
         self.faults += 1;
         let network = self.network()?;

@@ -14,7 +14,8 @@ const WRITE_LIMIT: Duration = Duration::from_secs(20);
 /// Number of final writes before digests are compared, enough for each member to record several digests.
 const LAST_WRITES: u32 = 300;
 
-/// Writes to `/last` until each member has recorded several digests, compares those, and returns their number.
+/// Writes to `/last` until each member has recorded several digests, compares the digests, and returns
+/// how many zxids were compared.
 ///
 /// # Errors
 /// When the digests differ, or a member does not answer.
@@ -25,8 +26,8 @@ pub fn check_equal(ensemble: &Ensemble) -> Result<usize> {
     })?
 }
 
-/// Makes every member remember some digests of a time in which none is synchronizing, and returns the
-/// zxid from which on.
+/// Makes enough writes for every member to record several digests while none is synchronizing. Returns the zxid at
+/// which these writes begin.
 fn write_on(ensemble: &Ensemble) -> Result<u64> {
     let address = ensemble.addresses();
     let mut client = Client::connect(*address.first().context("no server")?, WRITE_LIMIT)?;
@@ -39,7 +40,8 @@ fn write_on(ensemble: &Ensemble) -> Result<u64> {
     Ok(from)
 }
 
-/// The outer error: not yet; the inner one: they differ.
+/// Compares the members' digests after the zxid `from`. The outer error means that they are not all recorded yet, and
+/// the inner error that they differ.
 fn compare_hashes(ensemble: &Ensemble, from: u64) -> Result<Result<usize>> {
     let mut by_zxid: BTreeMap<u64, Vec<(u8, String)>> = BTreeMap::new();
     for server in &ensemble.servers {
@@ -68,7 +70,7 @@ fn compare_hashes(ensemble: &Ensemble, from: u64) -> Result<Result<usize>> {
     Ok(Ok(by_zxid.len()))
 }
 
-/// zxid and digest of a line of `hash`.
+/// Parses a line of the output of the four-letter word `hash` into its zxid and digest.
 fn entry(line: &str) -> Option<(u64, String)> {
     let (zxid, digest) = line.trim().split_once(": ")?;
     Some((u64::from_str_radix(zxid, 16).ok()?, digest.to_owned()))

@@ -17,7 +17,7 @@ use super::Lab;
 use super::links::Links;
 use crate::limits::cgroup::Cgroup;
 
-/// The end of a fault that lasts while the ensemble recovers from the others.
+/// The end time of a permanent fault, which stays active while the ensemble recovers from the other faults.
 pub(crate) const FOREVER: u64 = u64::MAX;
 
 /// The packets that a partition affects, seen from the faulty servers.
@@ -37,7 +37,7 @@ pub(crate) enum Cut {
     Total,
 }
 
-/// Network faults affect the links between servers, in both directions.
+/// The kind and severity of a fault. Network faults affect the links between servers, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Delay {
@@ -57,7 +57,7 @@ pub(crate) enum Effect {
     CpuQuota {
         percent: u64,
     },
-    /// The process is stopped for most of each period. Unlike a quota, this does not favour the more efficient server.
+    /// The process is stopped for most of each period. Unlike a CPU quota, this does not favour the more efficient server.
     Stall {
         stopped: u64,
         period: u64,
@@ -68,7 +68,7 @@ pub(crate) enum Effect {
     Replace,
 }
 
-/// An effect on the servers at some positions (see [`Injector::arm`]), during an interval in milliseconds.
+/// A fault that hits the servers at some positions (see [`Injector::arm`]) during a time interval in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub(crate) effect: Effect,
@@ -89,7 +89,7 @@ pub(crate) struct Injector {
     injections: Vec<Injection>,
     disks: BTreeMap<u8, BadDisk>,
     quotas: BTreeMap<u8, Cgroup>,
-    /// The queues outlive their fault, so that the last delayed packets are delivered.
+    /// The packet delay queues. They outlive their fault, so that the last delayed packets are delivered.
     queues: Vec<DelayQueue>,
     stopped: BTreeSet<u8>,
     /// Number of server processes that have exited.
@@ -99,7 +99,7 @@ pub(crate) struct Injector {
 }
 
 impl Injector {
-    /// Mounts the servers' disks.
+    /// Creates an injector, and mounts a fault-injecting disk on each server's data directory.
     pub(crate) fn new(lab: &Lab) -> Result<Self> {
         let mount =
             |server: &Server| Ok((server.id, BadDisk::mounted_at(&server.data_directory())?));
@@ -132,7 +132,7 @@ impl Injector {
         Ok(())
     }
 
-    /// Brings the lab into the state that the schedule has after `elapsed` milliseconds.
+    /// Starts and ends faults, to match the schedule at `elapsed` milliseconds.
     pub(crate) fn advance(&mut self, lab: &mut Lab, elapsed: u64) -> Result<()> {
         for Injection { fault, ids, links } in &mut self.injections {
             if fault.time.contains(&elapsed) == links.is_some() {
@@ -177,7 +177,8 @@ impl Injector {
             .try_for_each(|server| self.supervise(server, elapsed))
     }
 
-    /// Never waits for a process, because one that is blocked on its disk can neither stop nor exit.
+    /// Applies the active disk, CPU and process faults to a server, and restarts it if it has exited. Never waits for
+    /// the process, because a process that is blocked on its disk can neither stop nor exit.
     fn supervise(&mut self, server: &mut Server, elapsed: u64) -> Result<()> {
         let id = server.id;
         let (mut fsync_delay, mut quota) = (Duration::ZERO, None);
@@ -263,7 +264,7 @@ fn is_shutdown(effect: Effect) -> bool {
     matches!(effect, Effect::Kill | Effect::Terminate | Effect::Replace)
 }
 
-/// Applies a network fault of the servers `faulty` in the namespace of the server `id`.
+/// Applies a network fault that affects the servers `faulty`, by configuring the namespace of the server `id`.
 fn impair_links(
     lab: &Lab,
     links: &mut Links,

@@ -26,10 +26,10 @@ pub struct Links {
 }
 
 impl Links {
-    /// Finds out what the kernel can do.
+    /// Creates a tracker without faults, and detects whether the kernel has `netem`.
     ///
     /// # Errors
-    /// When there is no `tc`.
+    /// Fails if the `netem` queue that was added for the detection cannot be removed.
     pub fn new(network: &Network) -> Result<Self> {
         let namespace = network.namespace(1);
         let has_netem = tc(
@@ -48,10 +48,10 @@ impl Links {
         })
     }
 
-    /// Makes slow what a server sends, and says how.
+    /// Slows a server's outgoing traffic by a random amount, and returns the `tc` parameters that were used.
     ///
     /// # Errors
-    /// When the network is gone.
+    /// Fails if the command fails in the server's network namespace.
     pub fn slow(&mut self, network: &Network, server: u8, random: &mut Random) -> Result<String> {
         let mut words = vec!["replace", "dev", "eth0", "root"];
         let (first, second);
@@ -69,7 +69,7 @@ impl Links {
         Ok(words.split_off(4).join(" "))
     }
 
-    /// Loses everything that one server sends to another.
+    /// Silently drops all packets from the server `from` to the server `to`.
     ///
     /// # Errors
     /// As [`Links::slow`].
@@ -112,7 +112,7 @@ impl Links {
         Ok(())
     }
 
-    /// Loses the TCP packets that some servers send to another, from or to one of these ports.
+    /// Drops the TCP packets from the servers `from` to the server `to` whose source or destination port is in `ports`.
     ///
     /// # Errors
     /// As [`Links::filter`].
@@ -153,7 +153,7 @@ impl Links {
         Ok(())
     }
 
-    /// Makes all links good again.
+    /// Removes all injected link faults.
     ///
     /// # Errors
     /// As [`Links::slow`].

@@ -65,7 +65,7 @@ impl Config {
         Ok(Self { members, version })
     }
 
-    /// Reads it from a server, as of now.
+    /// Reads the current membership from a server, after a `sync`.
     pub(crate) fn read(client: &mut Client) -> Result<Self> {
         client.sync()?;
         let (data, _) = client.get(CONFIG_PATH, false)?;
@@ -82,7 +82,7 @@ pub(crate) enum ReconfigMode {
     Whole,
 }
 
-/// The request that makes `after` of `before`.
+/// Builds the `reconfig` request that changes the membership from `before` to `after`.
 pub(crate) fn request(
     before: &Members,
     after: &Members,
@@ -125,20 +125,19 @@ pub(crate) fn start_joiner(
     server.wait_serving(SETTLE).map(drop)
 }
 
-/// The code of a refusal, whatever wraps it.
+/// Returns the ZooKeeper error code inside `error`, if a server rejected the request.
 pub(crate) fn code(error: &anyhow::Error) -> Option<i32> {
     error.downcast_ref::<Failure>().and_then(Failure::code)
 }
 
-/// Asks a server for a change.
+/// Sends a `reconfig` request to the server at `address`.
 pub(crate) fn reconfigure(address: SocketAddr, change: ReconfigRequest) -> Result<()> {
     let mut client = Client::connect(address, LIMIT)?;
     client.call(&Request::Reconfig(change))?;
     Ok(())
 }
 
-/// Members that are to be found elsewhere, or in another role, after the change; none where that is
-/// all of them.
+/// Returns the members whose address or role changes. Returns an empty list if that applies to all members.
 pub(crate) fn moving(before: &Members, after: &Members) -> Vec<u8> {
     let moves = |id: &u8| {
         after
@@ -153,10 +152,10 @@ pub(crate) fn moving(before: &Members, after: &Members) -> Vec<u8> {
     }
 }
 
-/// Asks one member or the other until the members are those of `after`, and returns how often.
+/// Sends `reconfig` to random members until the membership is `after`, and returns the number of attempts.
 ///
 /// # Errors
-/// When the change is refused for good, or they are neither those nor the old ones.
+/// Fails on a permanent error or a timeout, or if the membership is neither `before` nor `after`.
 pub(crate) fn bring(
     lab: &mut Lab,
     before: &Members,
@@ -202,10 +201,10 @@ pub(crate) fn bring(
     bail!("not in force, asked {asked} times: {last:?}")
 }
 
-/// Waits until all members tell the same and are in their roles, and returns the version.
+/// Waits until every member reports the membership `after` and serves in its role. Returns the config version.
 ///
 /// # Errors
-/// When one does not in time, or the versions differ.
+/// Fails on a timeout, or if the versions differ.
 pub(crate) fn settled(ensemble: &mut Ensemble, after: &Members) -> Result<i64> {
     let mut version = None;
     for (id, line) in after {

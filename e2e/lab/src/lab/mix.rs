@@ -18,7 +18,7 @@ pub struct Mix {
 }
 
 impl Mix {
-    /// Every mix of three voters, some of five, and observers of either kind under both.
+    /// Returns the default mixes: every mix of three voters, some of five, and observers of either implementation.
     ///
     /// # Errors
     /// Never; the list is fixed.
@@ -32,7 +32,7 @@ impl Mix {
         .collect()
     }
 
-    /// All kinds, by id.
+    /// The implementation of each server, ordered by id.
     #[must_use]
     pub fn kinds(&self) -> Vec<Kind> {
         self.voters.iter().chain(&self.observers).copied().collect()

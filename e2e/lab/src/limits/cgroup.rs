@@ -95,7 +95,7 @@ impl Cgroup {
         enter(&self.home, process.id())
     }
 
-    /// Does `work`, and whatever process it starts stays in the group.
+    /// Runs `work` with the harness inside the cgroup, so that the processes that it starts stay in the cgroup.
     pub(crate) fn within<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         enter(&self.group, std::process::id())?;
         let outcome = work();
@@ -125,12 +125,12 @@ impl Drop for Cgroup {
     }
 }
 
-/// Lets a process that has just begun open `max` files, and no more whatever it tries.
+/// Sets the soft and hard limits of open files of a newly started process to `max`.
 pub(crate) fn limit_files(process: &Process, max: u64) -> Result<()> {
     linux::limit_open_files(i32::try_from(process.id())?, max).context("cannot limit files")
 }
 
-/// Lets this process open as many as it may.
+/// Raises this process's soft limit of open files to its hard limit.
 pub(crate) fn open_many() -> Result<()> {
     let own = getrlimit(Resource::Nofile);
     let all = Rlimit {

@@ -12,7 +12,7 @@ use zk_wire::client::Request;
 use super::cgroup::Cgroup;
 use crate::fill::{Fill, Shape, TIMEOUT, check_running, check_usable};
 
-/// `OPERATIONTIMEOUT`, the error for a watch that has no room.
+/// `OPERATIONTIMEOUT`, the error for a watch that exceeds the memory limit of watches.
 const WATCH_REFUSED: i32 = -7;
 
 /// The flags of a persistent, sequential node.
@@ -25,12 +25,12 @@ struct LimitedEnsemble {
     groups: Vec<Cgroup>,
 }
 
-/// Runs the test with `memory` bytes for each server, of which every shape of data must get `nodes_min` nodes.
+/// Runs the test with `memory` bytes for each server. At least `nodes_min` znodes of each shape must fit.
 ///
 /// # Errors
-/// Fails if a server exits, a client is refused more than growth, or cgroups are not available.
+/// Fails if a server exits, rejects a request that does not add data, or cgroups are not available.
 pub fn run(progress: &Progress, memory: u64, nodes_min: usize) -> Result<()> {
-    // Frequent snapshots overlap with the rewrites.
+    // Take snapshots often, so that they overlap with the rewrites of the values.
     let snapshots = format!("snapSizeLimitInKb={}", memory / 4 / 1024);
     let extra = [
         &snapshots,
@@ -102,7 +102,7 @@ impl LimitedEnsemble {
         fill.delete(self.leader()?)
     }
 
-    /// Restarts a follower as it is, stale and empty, and then the leader.
+    /// Restarts a follower three times (up to date, lagging, and with an empty disk), and then the leader.
     fn replace_servers(&mut self, progress: &Progress, fill: &Fill) -> Result<()> {
         let follower = self.ensemble.leader()? % 3 + 1;
         self.ensemble.server(follower)?.kill()?;

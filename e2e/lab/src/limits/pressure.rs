@@ -69,7 +69,7 @@ pub enum PressureKind {
 }
 
 impl PressureKind {
-    /// All of them.
+    /// All kinds of load.
     pub(super) const ALL: [Self; 7] = [
         Self::Silent,
         Self::Unread,
@@ -80,7 +80,7 @@ impl PressureKind {
         Self::Held,
     ];
 
-    /// The limit that it must reach on every server, as the metric names it.
+    /// The limit that this load must reach, as named in the metric `zk_limit_reached_*_total`.
     pub(super) fn limit(self) -> Option<&'static str> {
         match self {
             Self::Unread => Some("replies_bytes"),
@@ -88,7 +88,7 @@ impl PressureKind {
             Self::Sessions => Some("sessions"),
             Self::Requests => Some("outstanding_requests"),
             Self::Downloads => Some("snapshot_downloads"),
-            // Which of several depends on the machine.
+            // These loads can hit one of several limits, depending on the machine.
             Self::Silent | Self::Held => None,
         }
     }
@@ -135,7 +135,7 @@ impl Target {
     }
 }
 
-/// All of it at work.
+/// The running load generators.
 #[derive(Debug)]
 pub(super) struct Pressure {
     stop: Arc<AtomicBool>,
@@ -157,7 +157,7 @@ impl Pressure {
         Ok(Self { stop, threads })
     }
 
-    /// Lets go of everything; tells how often each kind got something.
+    /// Stops the load generators, and returns a summary of how many operations each completed.
     pub(super) fn stop(self) -> Result<String> {
         self.stop.store(true, Ordering::Relaxed);
         let mut reported = String::new();
@@ -169,7 +169,7 @@ impl Pressure {
     }
 }
 
-/// Calls `round` until it is time to stop, and adds up what it returns.
+/// Calls `round` repeatedly until `stop` is set, and returns the sum of its results.
 pub(crate) fn rounds(stop: &AtomicBool, mut round: impl FnMut() -> u64) -> u64 {
     let mut sum = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -186,7 +186,7 @@ fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// A connection with a session.
+/// Opens a TCP connection, and establishes a new session on it.
 pub(crate) fn session(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let mut stream = dial(address)?;
     let request = ConnectRequest {
@@ -204,7 +204,7 @@ pub(crate) fn session(address: SocketAddr, timeout: Duration) -> io::Result<TcpS
     Ok(stream)
 }
 
-/// Whether the other end has not closed; reads nothing.
+/// Whether the peer has not closed the connection. Consumes no data.
 fn is_open(stream: &TcpStream) -> bool {
     let looked = stream
         .set_nonblocking(true)
@@ -216,7 +216,7 @@ fn is_open(stream: &TcpStream) -> bool {
     open && stream.set_nonblocking(false).is_ok()
 }
 
-/// Replaces the connections that were closed; gives how many are new.
+/// Drops the closed connections, and opens new ones until there are `len`. Returns the number of new connections.
 pub(crate) fn refill(
     all: &mut Vec<TcpStream>,
     len: usize,
@@ -225,7 +225,7 @@ pub(crate) fn refill(
     all.retain(is_open);
     let before = all.len();
     while all.len() < len {
-        // Refused: that is what a limit does.
+        // A refused connection is expected once the server has reached its limit.
         let Ok(stream) = open() else { break };
         all.push(stream);
     }
@@ -244,8 +244,8 @@ fn silent(target: &Target, stop: &AtomicBool) -> u64 {
 }
 
 fn unread(target: &Target, stop: &AtomicBool) -> u64 {
-    // The reply to a getData shares its value with the tree, and that to a multiRead has a copy. The writers
-    // shrink the znode at `LARGE_PATH`, so this reads another.
+    // Use multiRead, whose reply copies the value, while a getData reply shares it with the tree. Read another znode
+    // than `LARGE_PATH`, which the writers shrink.
     let path = format!("{LARGE_PATH}-0");
     let get = Request::MultiRead(vec![ReadOp::GetData { path }; 8]);
     let mut asked = framed(&get.encode_with_header(Xid(1)));
@@ -271,9 +271,9 @@ fn watches(target: &Target, stop: &AtomicBool) -> u64 {
         {
             let path = format!("/{}{n}", "w".repeat(LARGE_LEN));
             match watcher.call(&Request::Exists { path, watch: true }) {
-                // It is not there, but watched.
+                // NoNode: the znode does not exist, but the watch is set.
                 Err(Failure::Refused(-101)) => n += 1,
-                // There is no room for more; the session stays.
+                // The limit of watches is reached. The session stays open.
                 Err(Failure::Refused(_)) => break,
                 _ => client = None,
             }
@@ -321,7 +321,7 @@ pub(crate) fn requests(server: SocketAddr, stop: &AtomicBool) -> u64 {
     rounds(stop, || {
         refill(&mut all, HALVES, || {
             let mut stream = session(server, SESSION)?;
-            // The server does not read all of them at once.
+            // The write may time out, because the server limits how many large requests it reads at once.
             match stream.write_all(&half) {
                 Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
                 _ => Ok(stream),
@@ -353,8 +353,8 @@ fn writes(target: &Target, stop: &AtomicBool) -> u64 {
     answered
 }
 
-/// Ends a session in order, so that nobody has to wait for its time-out.
+/// Closes the client's session, so that the test need not wait for it to expire.
 fn leave(client: Option<Client>) {
-    // One that the server has closed has ended in another way.
+    // Ignore the error if the server has already closed the connection.
     drop(client.map(Client::close));
 }

@@ -30,7 +30,7 @@ impl ResourceUsage {
         })
     }
 
-    /// All of them in one line.
+    /// Formats the resource usage of all servers as one line.
     pub(super) fn line(all: &[Self]) -> String {
         let texts = all.iter().map(|s| {
             format!(
@@ -45,7 +45,7 @@ impl ResourceUsage {
     }
 }
 
-/// A number that `mntr` tells.
+/// Reads a numeric metric with the four-letter word `mntr`.
 pub(super) fn number(address: SocketAddr, key: &str) -> Result<u64> {
     Ok(four_letter::monitored(address, key)?.parse()?)
 }

@@ -66,7 +66,7 @@ impl WellBehavedClients {
         Ok(Self { stop, threads })
     }
 
-    /// Fails as soon as one of them has given up.
+    /// Fails if a well-behaved client has stopped because of an error.
     pub(crate) fn check(&self) -> Result<()> {
         ensure!(
             !self.threads.iter().any(JoinHandle::is_finished),

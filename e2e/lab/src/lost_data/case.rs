@@ -150,7 +150,8 @@ impl Case {
     }
 }
 
-/// Waits until the states of the started servers are settled, or Apache's servers have had enough time for that.
+/// Waits until `is_settled` accepts the states of the started servers, or until Apache's servers have
+/// had enough time to elect a leader.
 fn wait_until(lab: &mut Lab, kind: Kind, is_settled: impl Fn(&[State]) -> bool) -> Result<()> {
     let mut running_since = None;
     wait_for("the end of the election", START_LIMIT, || {

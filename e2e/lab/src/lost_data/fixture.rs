@@ -29,12 +29,12 @@ const BATCH: usize = 60;
 /// The first zxid of epoch 2.
 const SECOND_EPOCH: u64 = 2 << 32;
 
-/// A moment at which the directories were copied.
+/// A point in the ensemble's history at which its data directories were copied.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Moment {
-    /// In the middle of the older log.
+    /// In the middle of the previous epoch's transaction log.
     PreviousEpoch,
-    /// In the middle of the newest log.
+    /// In the middle of the last epoch's transaction log.
     LastEpoch,
     /// After a clean stop.
     End,
@@ -58,7 +58,7 @@ pub(super) fn payload(path: &str) -> String {
 
 impl Directories {
     pub(super) fn prepare(kind: Kind) -> Result<Self> {
-        // These settings only shape the files. The cases run without them.
+        // These settings only determine the size and number of the prepared files. The test cases run without them.
         let settings = |extra: &[&str]| Settings {
             extra: extra.iter().map(ToString::to_string).collect(),
             ..Settings::default()
@@ -116,7 +116,7 @@ fn save(lab: &Lab, copies: &Path, moment: Moment) -> Result<()> {
     for server in &lab.ensemble.servers {
         let saved = copy_path(copies, server.id, moment);
         copy(&server.data_directory(), &saved)?;
-        // The snapshot that Quorate writes after each start would make the older log unnecessary.
+        // Remove the snapshots that Quorate writes after each restart, because they would make the older log unnecessary.
         let snapshots = numbered(&saved.join("version-2"), "snapshot.")?;
         let is_late = |file: &&PathBuf| number_in_name(file, "snapshot.") >= Some(SECOND_EPOCH);
         if server.kind == Kind::Quorate {

@@ -19,7 +19,7 @@ const LOG_HEADER_LEN: usize = 16;
 /// Length of the checksum that precedes a record's length field.
 const CHECKSUM_LEN: usize = 8;
 
-/// Bytes of a record around its transaction: checksum, length and end mark.
+/// Number of bytes that frame each transaction in a log: checksum, length and end marker.
 const FRAMING_LEN: usize = CHECKSUM_LEN + 4 + 1;
 
 /// The second disk block of a file.
@@ -57,9 +57,10 @@ pub enum Loss {
     SnapshotsCorrupt,
     /// `acceptedEpoch` and `currentEpoch` are removed.
     EpochsRemoved,
-    /// The newest log and `quorate.mark` are removed. Apache has only the log.
+    /// The newest log and `quorate.mark` are removed. On Apache, which has no such file, only the log is removed.
     LogAndMarkRemoved,
-    /// The log of the previous epoch and `quorate.timeline` are removed. Apache has only the log.
+    /// The log of the previous epoch and `quorate.timeline` are removed. On Apache, which has no such
+    /// file, only the log is removed.
     LogAndTimelineRemoved,
     /// The whole directory is replaced by a copy from the last epoch.
     OldDirectory,

@@ -15,7 +15,7 @@ use super::fixture::payload;
 /// Number of bytes that are searched in each file. The rest of a log is preallocated space.
 const SEARCHED_LEN: u64 = 1 << 18;
 
-/// The fate of the acknowledged writes.
+/// Where the acknowledged writes are found at the end of a test case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     /// Every serving server has all writes.
@@ -89,7 +89,7 @@ fn files_have(ensemble: &Ensemble, written: &[String]) -> Result<bool> {
     Ok(missing.is_empty())
 }
 
-/// Removes the payloads from `missing` that occur in a file below `directory`.
+/// Searches the files below `directory`, and removes each payload that it finds from `missing`.
 fn remove_found(directory: &Path, missing: &mut Vec<String>) -> Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

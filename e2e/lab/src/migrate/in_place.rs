@@ -12,7 +12,7 @@ use super::{Migration, disconnects};
 const JAVAS_END: i32 = 143;
 
 impl Migration<'_> {
-    /// Stops a server and starts one of the other kind in its place.
+    /// Stops the server `id`, and starts the implementation `kind` on the same data directory.
     pub(super) fn replace_in_place(&mut self, id: u8, kind: Kind) -> Result<()> {
         let ensemble = &mut self.lab.ensemble;
         let (expected, from_ms) = (disconnects::expected(ensemble, Some(id)), now_ms());

@@ -10,7 +10,7 @@ use super::{Migration, disconnects};
 use crate::lab::downtime::Cause;
 use crate::lab::members::{Members, ReconfigMode, bring, settled, start_joiner};
 
-/// Makes the first `count` servers the members.
+/// Configures the first `count` servers as the initial members of the ensemble.
 pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Settings) -> Result<()> {
     let first: Vec<_> = ensemble.servers.iter().take(count.into()).collect();
     let lines: Vec<String> = first.iter().map(|server| server.whole_line()).collect();
@@ -21,8 +21,7 @@ pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Setting
 }
 
 impl Migration<'_> {
-    /// Replaces the member that has the `number`th place by a server that is not running, has
-    /// nothing, and is of this kind.
+    /// Replaces member `number` with its stopped spare, which joins as the implementation `kind` with an empty data directory.
     pub(super) fn replace_by_members(&mut self, number: u8, count: u8, kind: Kind) -> Result<()> {
         let (first, second) = (number, number + count);
         let is_first = self.lab.server(first)?.is_started();
@@ -32,7 +31,7 @@ impl Migration<'_> {
             (second, first)
         };
         let before = self.members();
-        // Every other one learns without a vote first, and gets it when the old one leaves.
+        // Every second new server joins as an observer, and becomes a voter when the old server leaves.
         let observes = number.is_multiple_of(2);
         let began = Instant::now();
 

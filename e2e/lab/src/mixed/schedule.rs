@@ -44,7 +44,7 @@ pub(super) fn run(progress: &Progress, lab: &mut Lab, mix: &Mix, short: bool) ->
 }
 
 impl Schedule<'_> {
-    /// Makes a server of this kind the leader.
+    /// Forces elections until a server of the implementation `kind` leads.
     fn elect(&mut self, kind: Kind) -> Result<()> {
         for _ in 0..ELECTIONS_MAX {
             let leader = self.lab.ensemble.leader()?;
@@ -58,14 +58,14 @@ impl Schedule<'_> {
         bail!("no server of {} became the leader", kind.name())
     }
 
-    /// Kills the leader while a follower of the kind `next` is ahead of all other candidates.
+    /// Kills the leader while a follower of the implementation `next` is ahead of all other candidates.
     fn depose(&mut self, leader: u8, next: Kind) -> Result<()> {
         let mut others = self.followers(leader);
         let mut candidates = others.clone();
         candidates.retain(|id| self.mix.voters.get(usize::from(*id) - 1) == Some(&next));
         let chosen = self.choose(&candidates)?;
         others.retain(|id| *id != chosen);
-        // Of three voters one misses writes; of five two do, and one dies with the leader.
+        // With three voters, one misses writes. With five, two miss writes, and a third is killed together with the leader.
         let (lagging, dying) = others.split_at(self.mix.voters.len() / 2);
         self.lab.kill(lagging)?;
         self.lab
@@ -79,7 +79,7 @@ impl Schedule<'_> {
         self.lab.start_servers_restarting()
     }
 
-    /// One follower and one observer miss so many writes that they need a snapshot, or the log on disk.
+    /// Makes one follower and one observer miss so many writes that they must sync from a snapshot, or from the log on disk.
     fn leave_behind(&mut self) -> Result<()> {
         let followers = self.followers(self.lab.ensemble.leader()?);
         let mut ids = vec![self.choose(&followers)?];
@@ -92,7 +92,7 @@ impl Schedule<'_> {
         self.lab.start_servers_restarting()
     }
 
-    /// The leader is partitioned with the largest minority. Its proposals from then on must be discarded.
+    /// Partitions the leader into the largest possible minority. Its proposals from then on must be discarded.
     fn isolate_leader(&mut self) -> Result<()> {
         let minority = self.leader_with_followers(self.mix.voters.len() / 2 - 1)?;
         self.partition(&minority)
@@ -115,7 +115,8 @@ impl Schedule<'_> {
         self.lab.network()?.heal()?;
         self.lab.start_servers_restarting()?;
         for id in ids {
-            // After SNAP, Apache can overwrite the snapshot in place. If it is killed meanwhile, it restarts with a gap.
+            // After a SNAP sync, Apache can overwrite its snapshot in place, and a kill during that write leaves a gap
+            // in its history. Wait for enough writes that it takes a later snapshot.
             if self.lab.server(*id)?.kind == Kind::Apache {
                 self.lab.wait_writes_restarting(FAR_BEHIND)?;
             }

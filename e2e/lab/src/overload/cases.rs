@@ -34,7 +34,7 @@ const fn case(name: &'static str, run: fn(&mut Run) -> Result<()>) -> Case {
 
 pub(super) const CASES: &[Case] = &[
     Case {
-        // An empty server, and the budgets for one request and for its results.
+        // The memory of an idle server, plus the budgets for one request and for its results.
         peak_max: (32 + 64 + 64) << 20,
         ..case("keeper-multi-read", keeper_multi_read)
     },
@@ -65,7 +65,7 @@ fn children(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{ROOT}/{n:07}")).collect()
 }
 
-/// Data that grows with the scale, up to the longest.
+/// Returns a znode value whose size grows with the scale, up to [`LONGEST`].
 fn data(run: &Run) -> Bytes {
     vec![b'x'; LONGEST * run.scale / 10].into()
 }
@@ -96,7 +96,7 @@ fn wait_until_empty(client: &mut Client) -> Result<()> {
     })
 }
 
-/// All forms of create, and setData, pipelined.
+/// Pipelines all forms of create, and then setData, with large values.
 fn large_nodes(run: &mut Run) -> Result<()> {
     let (data, paths) = (data(run), children(40));
     let forms = [
@@ -130,7 +130,7 @@ fn large_nodes(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// Single creates and deletes, pipelined.
+/// Pipelines many individual creates and deletes.
 fn many_nodes(run: &mut Run) -> Result<()> {
     let paths = children(10_000 * run.scale);
     let creates = paths.iter().map(|path| Request::Create {
@@ -146,7 +146,8 @@ fn many_nodes(run: &mut Run) -> Result<()> {
     )
 }
 
-/// Descending names that differ only at their ends, and a listing that exceeds the limit of replies.
+/// Creates children with long, nearly identical names in descending order, and lists them. At scale 10 the listing
+/// exceeds the reply size limit.
 fn long_names(run: &mut Run) -> Result<()> {
     for (count, len) in [(1_000 * run.scale, 2_500), (45, LONGEST * run.scale / 10)] {
         let name = |n: usize| format!("{ROOT}/{len}-{:05}{}{n:05}", n / 6, "x".repeat(len));
@@ -162,7 +163,7 @@ fn long_names(run: &mut Run) -> Result<()> {
     }
 }
 
-/// A chain of nodes below a recursive watch. Its bytes are the square of its depth.
+/// Creates a deep chain of znodes while a recursive watch exists. The total length of the paths is quadratic in the depth.
 fn deep_paths(run: &mut Run) -> Result<()> {
     run.client.call(&Request::AddWatch {
         path: "/elsewhere".to_owned(),
@@ -191,7 +192,7 @@ fn multi_under_large_parent(run: &mut Run) -> Result<()> {
     )
 }
 
-/// setACL and getACL of a list that fills a request, and multis that check it for each operation.
+/// Sets and reads an ACL that fills a whole request, and sends multis that check this ACL for each operation.
 fn long_acls(run: &mut Run) -> Result<()> {
     let entry = |n: usize| Acl {
         perms: 31,
@@ -232,7 +233,8 @@ fn long_acls(run: &mut Run) -> Result<()> {
         .map(drop)?)
 }
 
-/// Logins up to their limits, which are forwarded with each write and multiply `auth` entries.
+/// Adds as many and as long identities as a connection may have. They are forwarded with each write, and each `auth`
+/// ACL entry expands to all of them.
 fn identities(run: &mut Run) -> Result<()> {
     let name = |n: usize| format!("{n}{}", "u".repeat(380 * run.scale));
     all(&mut run.client, (0..255).map(|n| login(&name(n))))?;
@@ -262,7 +264,8 @@ fn identities(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// A multi that has a large subtree counted for each operation, and writes below a quota with a large usage node.
+/// Writes below a quota whose usage znode is large, and sends a multi that makes the server recount a
+/// large subtree again and again.
 fn quotas(run: &mut Run) -> Result<()> {
     let quota = format!("/zookeeper/quota{ROOT}");
     let (limits, usage) = (
@@ -328,7 +331,7 @@ fn herd_get_children(run: &mut Run) -> Result<()> {
     )
 }
 
-/// One request that names a large node, or a large parent, many thousand times.
+/// Sends multiRead requests that each read a large znode, or list a large parent, many thousand times.
 fn multi_read(run: &mut Run) -> Result<()> {
     let data = data(run);
     run.client.call(&set(root(), &data))?;
@@ -342,7 +345,8 @@ fn multi_read(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// The largest multi-read in Keeper's dialect that can succeed: it has the shortest paths, and its results fill their budget.
+/// Sends the largest multi-read in ClickHouse Keeper's dialect that can succeed: it has the shortest paths, and its
+/// results fill their memory budget.
 fn keeper_multi_read(run: &mut Run) -> Result<()> {
     let mut client = connect(run.follower)?;
     client.get("/keeper/feature_flags", false)?;
@@ -406,7 +410,7 @@ fn watches(run: &mut Run) -> Result<()> {
     all(&mut run.client, each)
 }
 
-/// A multi of the greatest size below the recursive watches of many clients that do not read.
+/// Sends a multi of the maximum size below the recursive watches of many clients that never read their events.
 fn notifications(run: &mut Run) -> Result<()> {
     let mut watchers = Vec::new();
     for _ in 0..50 * run.scale {
@@ -420,7 +424,7 @@ fn notifications(run: &mut Run) -> Result<()> {
     run.create_all(children(17_000))
 }
 
-/// Pings, syncs and tokens in great numbers and sizes, and a reconfiguration beyond the limit.
+/// Sends many pings and syncs, syncs and SASL tokens of the maximum size, and a `reconfig` that exceeds the size limit.
 fn small_requests(run: &mut Run) -> Result<()> {
     let long = "x".repeat(LONGEST * run.scale / 10);
     run.herd(20 * run.scale, 200, &Request::Ping)?;
@@ -451,7 +455,7 @@ fn small_requests(run: &mut Run) -> Result<()> {
     )
 }
 
-/// Sessions with ephemerals whose clients all go at once.
+/// Abandons many sessions with ephemeral znodes, so that they expire at about the same time.
 fn mass_expiry(run: &mut Run) -> Result<()> {
     for (n, paths) in children(20_000 * run.scale).chunks(100).enumerate() {
         let mut client = Client::connect(run.leader, Duration::from_secs(12))?;
@@ -467,7 +471,7 @@ fn mass_expiry(run: &mut Run) -> Result<()> {
     wait_until_empty(&mut run.client)
 }
 
-/// getEphemerals and closeSession.
+/// Creates up to a million ephemeral znodes in one session, and then sends getEphemerals and closeSession.
 fn million_ephemerals(run: &mut Run) -> Result<()> {
     let mut owner = connect(run.follower)?;
     let paths = children(100_000 * run.scale).into_iter();

@@ -78,7 +78,7 @@ pub(super) fn all(client: &mut Client, requests: impl IntoIterator<Item = Reques
     Ok(())
 }
 
-/// Executes operations in multis of the greatest size, each of which must succeed. `len` is the encoded size of one.
+/// Executes operations in multis of the maximum size, each of which must succeed. `len` is the encoded size of one operation.
 pub(super) fn multis(
     client: &mut Client,
     len: usize,
@@ -95,7 +95,7 @@ pub(super) fn multis(
     Ok(())
 }
 
-/// Sends a request that is beyond a limit.
+/// Sends a request that exceeds a limit, and checks that it fails with `code`.
 pub(super) fn refused(client: &mut Client, request: &Request, code: ErrorCode) -> Result<()> {
     let answer = client.call(request).err();
     ensure!(
@@ -130,7 +130,7 @@ impl Run {
         Ok(())
     }
 
-    /// Lets `count` clients of the leader send `request` at once, `times` times each.
+    /// Makes `count` concurrent clients of the leader each send `request` `times` times.
     pub(super) fn herd(&self, count: usize, times: usize, request: &Request) -> Result<()> {
         let clients: Vec<Client> = (0..count)
             .map(|_| connect(self.leader))

@@ -1,4 +1,4 @@
-//! A herd of clients that watch one znode of the maximum size, and read it again after each event.
+//! The thundering herd case: many clients watch one znode of the maximum size, and read it again after each event.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -25,7 +25,7 @@ const UPDATES: i32 = 3;
 const HEADER_LEN: usize = 16;
 const STAT_LEN: usize = 68;
 
-/// Every watcher must read the last version on its first connection.
+/// Updates a large znode that many clients watch. Every watcher must read the last version without reconnecting.
 pub(super) fn herd_watchers(run: &mut Run) -> Result<()> {
     let (count, value) = (WATCHERS * run.scale, vec![b'x'; LONGEST]);
     let last_version = run.client.set(ROOT, &value)?.version + UPDATES;
@@ -38,7 +38,8 @@ pub(super) fn herd_watchers(run: &mut Run) -> Result<()> {
     });
     let watchers: Vec<_> = watchers.collect();
     for _ in 0..UPDATES {
-        // Half of the herd is still reading, so unread replies keep the replaced value alive.
+        // Update the znode while half of the watchers are still reading, so that their unread replies
+        // keep the old value in memory.
         for _ in 0..count / 2 {
             reads.recv_timeout(PATIENCE).context("no watcher reads")?;
         }
@@ -73,8 +74,8 @@ fn watch(mut stream: TcpStream, last_version: i32, reads: &Sender<()>) -> Result
     Ok(())
 }
 
-/// Reads a successful frame with this xid, and returns its last [`STAT_LEN`] bytes. The rest is discarded, because the
-/// herd's copies of the value would take gigabytes.
+/// Reads a successful frame with this xid, and returns its last [`STAT_LEN`] bytes. The rest is discarded, because a
+/// copy of the value for each watcher would take gigabytes.
 fn read_tail(stream: &mut TcpStream, xid: Xid) -> Result<Reader> {
     let (mut len, mut header) = ([0; 4], vec![0; HEADER_LEN]);
     stream.read_exact(&mut len)?;

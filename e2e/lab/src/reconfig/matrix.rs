@@ -53,7 +53,7 @@ struct Matrix<'a> {
     summary: Summary,
 }
 
-/// Goes through it once.
+/// Runs all steps of the reconfiguration matrix once. If `loses` is set, the leader is killed during each change.
 ///
 /// # Errors
 /// See [`super::run`].
@@ -118,7 +118,7 @@ impl Matrix<'_> {
         self.change(what, after, ReconfigMode::Incremental)
     }
 
-    /// One that is not there cannot be half of a quorum.
+    /// Checks that a single server refuses to add a voter that is not running, because the new membership would have no quorum.
     fn refuse_absent(&mut self) -> Result<()> {
         let mut after = self.members.clone();
         after.insert(2, self.server(2)?.whole_line());
@@ -129,7 +129,7 @@ impl Matrix<'_> {
         Ok(())
     }
 
-    /// A change of another version than that in force is none.
+    /// Checks that a `reconfig` with a wrong config version fails with `BadVersion`, and changes nothing.
     fn refuse_versions(&mut self) -> Result<()> {
         let mut after = self.members.clone();
         after.remove(&2);
@@ -155,7 +155,7 @@ impl Matrix<'_> {
         self.join("it gets a vote", &[id])
     }
 
-    /// Followers lose their votes and get them back, one for the other in the end.
+    /// Demotes a follower to an observer, swaps its role with another follower, and makes all servers voters again.
     fn swap_roles(&mut self) -> Result<()> {
         let followers = self.followers()?;
         let [first, second, ..] = followers.as_slice() else {
@@ -202,7 +202,7 @@ impl Matrix<'_> {
                 std::mem::replace(place, free)
             };
             self.move_one(&format!("{whose} {port:?} port changes"), id, leader)?;
-            // The writers know the first one.
+            // Restore the original client port, because the writers know only that port.
             if let Port::Client = port {
                 let leader = self.lab.ensemble.leader()?;
                 self.server(id)?.ports.client = before;
@@ -212,7 +212,7 @@ impl Matrix<'_> {
         Ok(())
     }
 
-    /// A follower moves to another address, and the leader; then both move back at once.
+    /// Moves a follower and then the leader to another IP address, and then moves both back in one change.
     fn move_host(&mut self) -> Result<()> {
         let leader = self.lab.ensemble.leader()?;
         let follower = *self.followers()?.first().context("no follower")?;
@@ -245,7 +245,7 @@ impl Matrix<'_> {
         self.join("it joins again with an empty disk", &[leader])
     }
 
-    /// All members end and find each other again by what they wrote down.
+    /// Kills and restarts all members, which must form the same ensemble again from their dynamic config files.
     fn restart(&mut self) -> Result<()> {
         let ids: Vec<u8> = self.members.keys().copied().collect();
         self.lab.kill(&ids)?;
@@ -268,7 +268,7 @@ impl Matrix<'_> {
         let acknowledged = self.lab.check().context("three members")?;
         self.summary.nodes = acknowledged.nodes();
 
-        // Whoever led three is not the last one.
+        // Keep a follower as the last member, so that the leader is among the removed servers.
         let last = followers.first().copied().unwrap_or(leader);
         let mut after = self.members.clone();
         after.retain(|id, _| *id == last);
@@ -282,7 +282,8 @@ impl Matrix<'_> {
         self.change_led(what, after, way, leader)
     }
 
-    /// Brings a change into force; `leader` leads now.
+    /// Changes the membership to `after`, and checks that all members apply it and that writes continue.
+    /// `leader` is the current leader.
     fn change_led(
         &mut self,
         what: &str,
@@ -326,7 +327,8 @@ impl Matrix<'_> {
         Ok(())
     }
 
-    /// Asks until the members are those, and kills the leader meanwhile if that is due.
+    /// Retries `reconfig` until the membership is `after`. In rounds with leader kills, the leader is
+    /// killed during the first attempt.
     fn bring(&mut self, after: &Members, way: ReconfigMode, leader: u8) -> Result<()> {
         if self.loses {
             let asked = request(&self.members, after, way, -1);
@@ -341,7 +343,7 @@ impl Matrix<'_> {
             self.lab.kill(&[leader])?;
             self.server(leader)?.start()?;
             self.summary.losses += 1;
-            // Whether it was answered says nothing: the leader may have died after that, or before.
+            // Ignore the result: the leader may have been killed before or after it committed the change.
             drop(ask.join());
         }
         let asked = bring(self.lab, &self.members, after, way)?;
@@ -382,7 +384,7 @@ impl Matrix<'_> {
         reconfigure(self.server(id)?.client_address(), change)
     }
 
-    /// Any member but these.
+    /// Returns a random member that is not in `except`.
     fn anyone(&mut self, except: &[u8]) -> Result<u8> {
         let mut ids: Vec<u8> = self.members.keys().copied().collect();
         ids.retain(|id| !except.contains(id));

@@ -1,4 +1,4 @@
-//! Six machines whose configuration and files an administrator changes by hand.
+//! Six simulated machines, each with one server, whose configuration and files the procedures change as an administrator would.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +22,7 @@ const CLIENT_LIMIT: Duration = Duration::from_secs(20);
 /// Time after which running servers count as unable to serve.
 const ELECTION_LIMIT: Duration = Duration::from_secs(40);
 
-/// Time for which a server must ask for `accept-loss`, before the administrator believes it.
+/// Time for which a server must keep asking for `quorate accept-loss` before the test runs that command.
 const HESITATION: Duration = Duration::from_secs(3);
 
 /// Pause between two polls. Each costs the servers a connection, and Apache a thread.
@@ -39,7 +39,7 @@ pub(super) struct Machines {
     servers: BTreeMap<u8, Server>,
     /// The `zoo.cfg` lines of all machines. `{data}` stands for a machine's data directory.
     pub(super) lines: Vec<String>,
-    /// The machines that a procedure has given a name.
+    /// Maps the names that a procedure has assigned, such as `LEADER`, to machine numbers.
     pub(super) names: BTreeMap<String, u8>,
     pub(super) allowed_losses: usize,
     losses: usize,
@@ -67,7 +67,7 @@ impl Machines {
         server.with_context(|| format!("there is no machine {machine}"))
     }
 
-    /// Writes the files of `machines` with the server lines of `members`. A single member is standalone.
+    /// Writes the configuration of `machines`, with a `server.N` line for each of `members`. A single member is standalone.
     pub(super) fn configure(&mut self, machines: &[u8], members: &[u8]) -> Result<()> {
         let mut lines = Vec::new();
         for member in members.iter().filter(|_| members.len() > 1) {
@@ -108,7 +108,7 @@ impl Machines {
         machines.try_for_each(|machine| self.server(*machine)?.terminate().map(drop))
     }
 
-    /// Returns the running machines in `mode`.
+    /// Returns the running machines whose server reports `mode`, such as `leader`.
     pub(super) fn in_mode(&self, mode: &str) -> Vec<u8> {
         let has_mode = |server: &Server| {
             four_letter::mode(server.client_address()).is_ok_and(|found| found == mode)
@@ -194,7 +194,7 @@ impl Machines {
         shell::run(command.current_dir(server.data_directory())).map(drop)
     }
 
-    /// Opens a session. A server that has just joined may lose its leader once more.
+    /// Opens a session, with retries, because a server that has just joined may lose its leader once more.
     pub(super) fn connect(&mut self, machine: u8) -> Result<Client> {
         let address = self.server(machine)?.client_address();
         wait_for("a session", ELECTION_LIMIT, || {
@@ -222,7 +222,7 @@ impl Machines {
         Ok(())
     }
 
-    /// Checks that the result of the procedure is on disk, and needs no further command.
+    /// Restarts the servers, and checks that the expected data survives without another `accept-loss`.
     pub(super) fn restart_and_check(&mut self) -> Result<()> {
         let expected = self.expected.clone();
         ensure!(
@@ -241,7 +241,7 @@ fn has_exited(server: &mut Server) -> bool {
     matches!(server.process().and_then(|p| p.ended()), Ok(Some(_)))
 }
 
-/// Whether the message of `server` names it as the one on which to run `accept-loss`.
+/// Whether `server` reports that `quorate accept-loss` must be run on this very server.
 fn asks_for_command(server: &mut Server) -> Result<bool> {
     if has_exited(server) {
         return Ok(last_line(&server.log_path())?.contains("quorate accept-loss"));

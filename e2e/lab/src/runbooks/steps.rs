@@ -10,7 +10,7 @@ use quorate_testkit::peers::client::flags::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 
 use super::machines::{Expectation, Machines};
 
-/// The number of znodes that a step writes, unless it names another.
+/// The default number of znodes that a `write` step creates.
 const NODES: usize = 50;
 
 /// Pause between the writes of a busy client.

@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 pub(super) struct Holder {
     pub(super) is_connected: bool,
     pub(super) pending: BTreeSet<usize>,
-    /// The time at which a rival first found the lock znode deleted.
+    /// The time at which another client first saw that the lock znode was deleted.
     pub(super) released_at: Option<u64>,
     /// The end of the last period in which the holder was connected, and so assumed that it held its lock.
     believed_until: u64,
@@ -46,7 +46,7 @@ impl Holder {
         }
     }
 
-    /// True if the holder has lost its lock and knows it, or has its lock and waits for nothing.
+    /// True if the holder has lost its lock and is disconnected, or has its lock and no pending requests.
     pub(super) fn is_settled(&self) -> bool {
         match self.released_at {
             Some(_) => !self.is_connected,
@@ -62,7 +62,7 @@ impl Holder {
         self.failed + self.pending.len()
     }
 
-    /// How long the holder assumed that it held its lock after the rival had found the lock free.
+    /// How long the holder assumed that it held its lock after another client had seen the lock released.
     pub(super) fn overlap_ms(&self) -> u64 {
         self.released_at
             .map_or(0, |at| self.believed_until.saturating_sub(at))

@@ -1,4 +1,4 @@
-//! Runs one case on one ensemble.
+//! Runs one slow link test case on one ensemble.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use crate::lab::{Lab, Mix};
 use crate::limits::cgroup::Cgroup;
 use crate::limits::pressure::{self, LARGE_LEN, LARGE_PATH};
 
-/// Memory limit of each Quorate server in bytes. The stalled neighbours exceed the budgets that follow from it.
+/// Memory limit of each Quorate server in bytes. It is low enough that the stalled sessions exhaust the server's buffer budgets.
 const MEMORY: u64 = 512 << 20;
 
 /// Bandwidth of each holder's link, in each direction.
@@ -40,7 +40,7 @@ const BEFORE_OUTAGE: Duration = Duration::from_secs(5);
 /// Timeout of each step.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Interval at which the rival lists the locks.
+/// Interval at which a client of the leader checks whether the locks are still held.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The burst for Curator's cache, 6 MB of events: its znodes, and the length of their parent's name.
@@ -51,7 +51,7 @@ const NAME_LEN: usize = 2000;
 const READS: (usize, usize) = (600, 10_000);
 const WRITES: (usize, usize) = (3, 700_000);
 
-/// Number of neighbours that never read.
+/// Number of other sessions on the holders' server that never read their replies.
 const NOT_READING: usize = 12;
 
 /// A lock holder's library and network namespace. Its name is also that of its lock.
@@ -74,7 +74,8 @@ const KAZOO: Host = Host {
 };
 pub(super) const HOSTS: [Host; 2] = [CURATOR, KAZOO];
 
-/// Returns the final state of the holder on each of [`HOSTS`]. The logs are kept if `judge` rejects it.
+/// Runs a test case, and returns the final state of the lock holder on each of [`HOSTS`]. The logs are
+/// kept if `judge` rejects these states.
 pub(super) fn run(
     kind: Kind,
     case: Case,
@@ -89,7 +90,7 @@ pub(super) fn run(
         voters: vec![kind; 3],
         observers: Vec::new(),
     };
-    // Declared before the lab, so that the servers exit before their groups are removed.
+    // Declared before the lab, so that the servers exit before their cgroups are removed.
     let mut groups = Vec::new();
     Lab::with_client_hosts(&mix, &settings, 1, 2)?.run(|lab| {
         for server in lab
@@ -160,7 +161,7 @@ struct Trial<'a> {
     drivers: Drivers,
     holders: [Holder; 2],
     last_request: usize,
-    /// A client of the leader on a fast link.
+    /// A client of the leader on a fast link, which checks whether the locks are still held.
     rival: Client,
     has_locks: bool,
     queues: Vec<DelayQueue>,
@@ -263,7 +264,7 @@ impl<'a> Trial<'a> {
 
     /// Creates the znodes of Curator's backlog.
     fn write_burst(&mut self) -> Result<()> {
-        // The cache also has the two ancestors.
+        // Wait for two more znodes, because the cache also holds the two ancestors of the new znodes.
         self.request(CURATOR, &format!("await - {}", BURST_ZNODES + 2))?;
         let parent = burst_parent();
         let paths: Vec<_> = (0..BURST_ZNODES).map(|n| format!("{parent}/{n}")).collect();
@@ -302,7 +303,7 @@ impl<'a> Trial<'a> {
             )?;
         }
         during(self)?;
-        // The rules end before the first packets are released. Otherwise their ACKs would be held back too.
+        // Remove the delay rules before the first packets are released. Otherwise their ACKs would be delayed too.
         self.poll((OUTAGE * 5 / 6).saturating_sub(began.elapsed()), |_| false)?;
         links.heal(self.network)?;
         self.poll(OUTAGE.saturating_sub(began.elapsed()), |_| false)?;

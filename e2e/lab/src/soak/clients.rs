@@ -22,7 +22,7 @@ use crate::lab::drivers::{Drivers, Library};
 /// The parent of all znodes of the clients.
 pub(super) const ROOT: &str = "/soak";
 
-/// Two clients of each process prefer each server.
+/// Number of clients in each process: two for each of the three servers.
 const CLIENTS_PER_PROCESS: usize = 6;
 
 /// A client sends at most one request per tick.
@@ -32,7 +32,7 @@ const REQUESTS_PER_SESSION: usize = 100;
 const REQUESTS_PER_WATCH: usize = 20;
 const VALUE_BYTES: u64 = 100;
 
-/// Sessions outlast an election, and those of killed clients expire before the next sample.
+/// Long enough that sessions survive an election, and short enough that those of killed clients expire before the next sample.
 const SESSION_TIMEOUT_MS: u64 = 30_000;
 
 /// All clients, in two processes for each library.
@@ -112,7 +112,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Kills all processes.
+    /// Kills all client processes, and returns the record of their acknowledged writes.
     pub(super) fn kill(self) -> Ledger {
         self.ledger
     }
@@ -132,7 +132,7 @@ impl ClientProcess {
             let [at_ms, name, event @ ..] = words.as_slice() else {
                 bail!("the driver has printed {line:?}");
             };
-            // A closed session may still report its disconnect.
+            // Ignore events of unknown sessions, because a closed session may still report its disconnect.
             if let Some(script) = self
                 .scripts
                 .iter_mut()
@@ -234,7 +234,7 @@ impl Script {
     }
 }
 
-/// The last acknowledged version of each register.
+/// The last acknowledged version of each client's znode.
 #[derive(Default)]
 pub(super) struct Ledger(BTreeMap<String, i32>);
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// A full window spans two cycles of restarts and at least three snapshots. An equal warm-up fills the buffer of recent
-/// writes and the retained snapshots.
+/// Length of the compared windows, which span two cycles of restarts and at least three snapshots. A warm-up of the
+/// same length fills the buffer of recent writes and the retained snapshots.
 const WINDOW_MINUTES: usize = 24;
 
 /// Warm-up and smallest window of the measures that do not depend on snapshots.
@@ -30,12 +30,12 @@ impl Measure {
         }
     }
 
-    /// The highest level of the last window that counts as flat.
+    /// The highest level of the last window that does not count as growth, given the level `early` of the first window.
     fn limit(self, early: u64) -> u64 {
         match self {
             // The allocator keeps some free pages.
             Self::Memory => early + early / 10 + 4096,
-            // The role and the share of the clients vary.
+            // The count varies with the server's role and its share of the clients.
             Self::Descriptors => early + 8,
             // The number of transactions in a log is random, between half and all of `snapCount`.
             Self::Disk => early + early / 2,
@@ -45,7 +45,8 @@ impl Measure {
         }
     }
 
-    /// The peak of the disk's sawtooth, or else the median, which ignores the spikes of restarts and snapshots.
+    /// Summarizes a window of samples: the maximum for disk use, which is a sawtooth, and otherwise the median, which
+    /// ignores the spikes of restarts and snapshots.
     fn level(self, window: &[u64]) -> Option<u64> {
         let mut sorted = window.to_vec();
         sorted.sort_unstable();
@@ -72,7 +73,7 @@ impl Measure {
     }
 }
 
-/// One value per minute, by measure and subject.
+/// One sample per minute, keyed by the measure and by the name of what was measured, such as `server 1`.
 #[derive(Default)]
 pub(super) struct Samples(BTreeMap<Measure, BTreeMap<String, Vec<u64>>>);
 

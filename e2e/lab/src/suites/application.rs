@@ -18,21 +18,21 @@ const BUSY: &str = "busy";
 
 /// An application under test.
 pub(super) trait Application {
-    /// The name in progress output.
+    /// The application's name in progress output.
     const NAME: &'static str;
 
-    /// False if its client opens a new session whenever it loses its connection.
+    /// False if the application opens a new session whenever it loses its connection.
     const KEEPS_SESSIONS: bool = true;
 
-    /// The lines that it needs in the servers' `zoo.cfg`.
+    /// The lines that the application needs in the servers' `zoo.cfg`.
     fn settings(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Starts its processes with their files in `directory`, and waits until they answer.
+    /// Starts the application's processes with their files in `directory`, and waits until they respond.
     fn start(&mut self, servers: &Servers, directory: &Path) -> Result<()>;
 
-    /// Stops its processes gracefully.
+    /// Stops the application's processes gracefully.
     fn stop(&mut self) -> Result<()>;
 
     /// The client of the running application.
@@ -44,10 +44,10 @@ pub(super) trait Tables {
     /// Creates an empty table.
     fn create(&self, table: &str) -> Result<()>;
 
-    /// Writes `number`. With several replicas, consecutive numbers go through different ones.
+    /// Writes `number` to `table`. With several replicas, consecutive numbers are written through different replicas.
     fn add(&self, table: &str, number: u32) -> Result<()>;
 
-    /// Returns the numbers of each replica, once the replicas have caught up.
+    /// Returns the numbers that each replica has in `table`, once the replicas have caught up.
     fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>>;
 }
 
@@ -137,7 +137,8 @@ impl<A: Application> Run<'_, A> {
         }),
     ];
 
-    /// Every application needs ZooKeeper to create a table, also if its writes bypass ZooKeeper.
+    /// Creates, writes and reads a new table. Every application needs ZooKeeper to create a table, even
+    /// if its writes bypass ZooKeeper.
     fn use_new_table(&self, table: &str) -> Result<()> {
         self.application.tables().create(table)?;
         self.application.tables().add(table, 0)?;
@@ -145,7 +146,7 @@ impl<A: Application> Run<'_, A> {
         self.check_replicas(table, &BTreeSet::from([0, 1]))
     }
 
-    /// Writes during `fault`, which must cost no acknowledged write and no session with ephemeral nodes.
+    /// Writes during `fault`, and checks that no acknowledged write and no session with ephemeral znodes is lost.
     fn write_during(&mut self, fault: fn(&mut Servers) -> Result<()>) -> Result<()> {
         let before = self.servers.ephemeral_owners()?;
         ensure!(!before.is_empty(), "no session has an ephemeral node");

@@ -9,7 +9,7 @@ use quorate_testkit::docs::root;
 
 use super::result::{TestResult, TestResults};
 
-/// Where the record of a suite is.
+/// The path of the file with a suite's baseline results on Apache.
 #[must_use]
 pub fn path(suite: &str) -> PathBuf {
     root()
@@ -17,10 +17,10 @@ pub fn path(suite: &str) -> PathBuf {
         .join(format!("{suite}.txt"))
 }
 
-/// Reads the record of a suite: one line for each test, `passed NAME`, `failed NAME`.
+/// Reads a suite's baseline, which has one line for each test: `passed NAME`, `failed NAME` or `skipped NAME`.
 ///
 /// # Errors
-/// When there is none, or a line is no result.
+/// Fails if the file is missing, or a line is malformed.
 pub fn read(suite: &str) -> Result<TestResults> {
     let path = path(suite);
     let text = fs::read_to_string(&path)
@@ -40,10 +40,10 @@ pub fn read(suite: &str) -> Result<TestResults> {
         .collect()
 }
 
-/// Writes the record of a suite.
+/// Writes `results` as a suite's baseline.
 ///
 /// # Errors
-/// As the system's.
+/// Fails if the file cannot be written.
 pub fn write(suite: &str, results: &TestResults) -> Result<()> {
     let mut text = format!(
         "# How each test ends against Apache ZooKeeper {}.\n",

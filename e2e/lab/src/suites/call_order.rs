@@ -8,7 +8,7 @@ use super::curator;
 use super::result::TestResult;
 use super::workspace::SuiteWorkspace;
 
-/// Each test, with the `Late.java` argument that makes it fail without its rule.
+/// Curator tests, each with the delay (a `Late.java` argument) that makes it fail unless `CallOrder.java` removes its race.
 const DELAYS: [(&str, &str); 11] = [
     (
         "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
@@ -59,7 +59,7 @@ const DELAYS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Runs each test with its delay.
+/// Runs each test of [`DELAYS`] with the client delay that would trigger its race.
 ///
 /// # Errors
 /// When a test does not pass.

@@ -82,7 +82,7 @@ impl Tables for ClickHouse {
     }
 }
 
-/// All rows of a table, when those of the other replica have arrived.
+/// Waits until `replica` has caught up with the other replica, and returns all numbers in `table`.
 fn numbers(replica: &Replica, table: &str) -> Result<BTreeSet<u32>> {
     replica.query(&format!("SYSTEM SYNC REPLICA {table}"))?;
     let rows = replica.query(&format!("SELECT number FROM {table}"))?;

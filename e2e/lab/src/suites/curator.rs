@@ -57,10 +57,10 @@ struct Shard {
     late: Option<String>,
 }
 
-/// Runs the tests of the recipes and of service discovery, or those with the names in `only`.
+/// Runs the tests of Curator's recipes and of service discovery, or only those named in `only`.
 ///
 /// # Errors
-/// When Java or the packages are not to be had, or the tests do not end.
+/// Fails if Java or the jars are unavailable, or the tests time out.
 pub fn run_recipes(
     progress: &Progress,
     place: &SuiteWorkspace,
@@ -98,7 +98,7 @@ fn run_jar(
         }
         Some(names) => names.iter().map(|name| method(name)).collect::<Vec<_>>(),
     };
-    // Neighbours in the list are alike, and the caches' tests take longest: deal them out.
+    // Assign the tests to shards round-robin, because the slow cache tests are adjacent in the list.
     let count = if only.is_some() { 1 } else { PARTS };
     let dealt = (0..count).map(|n| Shard {
         selected: selected
@@ -113,7 +113,7 @@ fn run_jar(
     run_parts(progress, place, &class_path, &dealt.collect::<Vec<_>>())
 }
 
-/// Runs single tests, each in a JVM in which the methods pause that stand beside it.
+/// Runs each of `tests` in its own JVM. Each entry is a test name and the `Late.java` argument that lists the methods to delay.
 ///
 /// # Errors
 /// As [`run_recipes`].
@@ -139,7 +139,7 @@ pub fn run_late(
     Ok(all)
 }
 
-/// Runs all parts at once.
+/// Runs all shards in parallel, and merges their results.
 fn run_parts(
     progress: &Progress,
     place: &SuiteWorkspace,
@@ -163,7 +163,7 @@ fn run_parts(
     })
 }
 
-/// Selects one test by its name in the report, whose parameters are no part of a method's name.
+/// Returns the JUnit launcher arguments that select a test, given its name in the report. The parameter list is removed.
 fn method(name: &str) -> [String; 2] {
     let method = name.split('(').next().unwrap_or(name);
     ["-m".to_owned(), method.to_owned()]
@@ -179,7 +179,7 @@ fn run_part(
     let home = place.path().join(format!("servers-{number}"));
     fs::create_dir_all(&home)?;
     let reports = place.path().join(format!("reports-{number}"));
-    // One of an earlier run must not stand for this one's.
+    // Remove the reports of an earlier run, so that they cannot be mistaken for this run's.
     if reports.exists() {
         fs::remove_dir_all(&reports)?;
     }
@@ -214,7 +214,7 @@ fn run_part(
     junit::results(&report(&xml, &log)?, BETWEEN)
 }
 
-/// Compiles what is ours, and returns the class path of all.
+/// Compiles this project's Java classes and agents, and returns a class path with them and Curator's jars.
 fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
     let classes = place.path().join("classes");
     let services = classes.join("META-INF/services");
@@ -246,7 +246,7 @@ fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
     Ok(path)
 }
 
-/// The classes with tests in the jar: Curator calls them `Test..`, and its base classes otherwise.
+/// Lists the test classes in a jar. Curator's test classes start with `Test`, and its base classes do not.
 fn test_classes(jar: &Path) -> Result<Vec<String>> {
     let python = shell::find("python3").context("no python3")?;
     let list = "import sys, zipfile; print('\\n'.join(zipfile.ZipFile(sys.argv[1]).namelist()))";

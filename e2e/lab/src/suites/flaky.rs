@@ -57,16 +57,16 @@ pub const FLAKY: [Flaky; 3] = [
     },
 ];
 
-/// The values of `expected: <[1, 2]> but was: <[2]>`. Curator's test has the two the wrong way round:
-/// the first are what a reader saw.
+/// Parses the two lists of `expected: <[1, 2]> but was: <[2]>`. Curator's test swaps the arguments of its assertion, so
+/// the first list has the values that were read, and the second those that were written.
 fn lists(reason: &str) -> Option<[Vec<&str>; 2]> {
     let inner = reason.strip_prefix("expected: <[")?.strip_suffix("]>")?;
     let (read, written) = inner.split_once("]> but was: <[")?;
     Some([read, written].map(|list| list.split(", ").collect()))
 }
 
-/// Whether a reader saw one value twice, or the first one before any was written, or one value less.
-/// A value that is wrong or old makes lists that differ in other ways.
+/// Whether `read` differs from `written` only by one repeated value, one extra initial value, or one missing value. A
+/// wrong or stale value makes the lists differ in other ways.
 fn one_apart(read: &[&str], written: &[&str]) -> bool {
     let same = read.iter().zip(written).take_while(|(a, b)| a == b).count();
     if read.len() < written.len() {
@@ -76,15 +76,15 @@ fn one_apart(read: &[&str], written: &[&str]) -> bool {
     again && read.get(same + 1..) == written.get(same..)
 }
 
-/// The race of a test that failed in the way that its entry describes.
+/// Returns the description of a known race, if the test is listed as flaky and failed with the expected message.
 #[must_use]
 pub fn known_race(name: &str, result: &TestResult) -> Option<&'static str> {
     let flaky = FLAKY.iter().find(|flaky| flaky.test == name)?;
     matches!(result, TestResult::Failed(why) if (flaky.is_expected)(why)).then_some(flaky.why)
 }
 
-/// Lets every test of the list lose its race on servers of one kind, and returns those that do not
-/// fail as their entries tell: they are fit for the suite again, or fail for another reason.
+/// Triggers the race of each known flaky test, and returns the tests that do not fail in the expected way. Such a test
+/// is either no longer flaky, or fails for another reason.
 ///
 /// # Errors
 /// When the suite cannot run.
@@ -162,7 +162,8 @@ mod tests {
         ] {
             assert!(is_by_chance(read), "{read}");
         }
-        // An old value after the change, a value from nowhere, another order, two that are missing.
+        // Not explained by the race: a stale value, a value that was never written, a wrong order, two
+        // missing or two extra values.
         for read in [
             "7, 7, 3, 9",
             "7, 3, 5, 3, 9",

@@ -42,10 +42,10 @@ const DATES: [(&str, &str); 2] = [
     ),
 ];
 
-/// Runs the tests, or those with the names in `only` with their subtests.
+/// Runs the Go client's tests, or only those named in `only`, with their subtests.
 ///
 /// # Errors
-/// When there is no Go, the module is not to be had, or the tests do not end.
+/// Fails if Go or the module is unavailable, or the tests time out.
 pub fn run(
     progress: &Progress,
     place: &SuiteWorkspace,
@@ -106,7 +106,7 @@ fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
     fs::create_dir(&copy)?;
     for entry in fs::read_dir(from)? {
         let path = entry?.path();
-        // Examples and the like are no part of the package.
+        // Skip subdirectories, such as the examples, which are not part of the package.
         if let (true, Some(name)) = (path.is_file(), path.file_name()) {
             fs::write(copy.join(name), fs::read(&path)?)?;
         }
@@ -121,7 +121,7 @@ fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
     Ok(copy)
 }
 
-/// Reads the lines of `go test -json`. The tests' own output may stand between them.
+/// Parses the output of `go test -json`, skipping lines that are not JSON.
 fn results(text: &str) -> TestResults {
     let mut found = TestResults::new();
     let mut said = std::collections::BTreeMap::<String, String>::new();

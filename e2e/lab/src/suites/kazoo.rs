@@ -33,10 +33,10 @@ const LIMIT: Duration = Duration::from_secs(1_800);
 /// Number of consecutive ports that kazoo's test cluster uses.
 const CLUSTER_PORTS: u16 = 30;
 
-/// Runs the tests, or those with the names in `only`.
+/// Runs kazoo's tests, or only those named in `only`.
 ///
 /// # Errors
-/// When Python or the packages are not to be had, or the tests do not end.
+/// Fails if Python or the packages are unavailable, or the tests time out.
 pub fn run(
     progress: &Progress,
     place: &SuiteWorkspace,
@@ -63,7 +63,7 @@ pub fn run(
         .env("TMPDIR", place.path())
         .env("SUITE_SERVER", place.server())
         .env("ZOOKEEPER_VERSION", apache::VERSION)
-        // Unused: the class path is the server's own affair. But kazoo insists on one.
+        // kazoo requires this variable, although the server script sets its own class path.
         .env("ZOOKEEPER_CLASSPATH", place.path())
         .env("ZOOKEEPER_PORT_OFFSET", free_ports()?.to_string());
     realm.show(&mut command);
@@ -75,10 +75,10 @@ pub fn run(
     junit::results(&report(&xml, &log)?, "::")
 }
 
-/// `kazoo.tests.test_x.TestX::test_y`, as the report has it, as pytest wants it.
+/// Converts a JUnit test name, such as `kazoo.tests.test_x.TestX::test_y`, to a pytest node id.
 fn node_id(name: &str) -> Option<String> {
     let (class, test) = name.split_once("::")?;
-    // A test outside of a class has its module alone before its name.
+    // The name of a test outside a class has only the module before the `::`.
     let (file, class) = match class.rsplit_once('.') {
         Some((module, class)) if class.starts_with(char::is_uppercase) => {
             (module, format!("::{class}"))
@@ -88,7 +88,7 @@ fn node_id(name: &str) -> Option<String> {
     Some(format!("{}.py{class}::{test}", file.replace('.', "/")))
 }
 
-/// Makes sure that kazoo's sources and what its tests import are in the cache.
+/// Installs kazoo's sources and test dependencies in the cache, if needed. Returns the paths of Python and of the sources.
 fn prepare(progress: &Progress) -> Result<(PathBuf, PathBuf)> {
     let requirements = sources("kazoo").join("requirements.txt");
     let wanted = format!("{RELEASE}\n{}", fs::read_to_string(&requirements)?);
@@ -135,7 +135,7 @@ fn pip(python: &Path, words: &[&Path]) -> Result<()> {
     shell::run(command.args(words)).map(drop)
 }
 
-/// Returns a port after which all that a cluster needs are free.
+/// Returns the first of [`CLUSTER_PORTS`] consecutive free ports.
 fn free_ports() -> Result<u16> {
     for _ in 0..100 {
         let first = ports::free()?;

@@ -17,7 +17,7 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// The tests that pass on Apache's servers and not on ours: there must be none.
+    /// The tests that pass on Apache but not on Quorate.
     #[must_use]
     pub fn regressions(&self) -> Vec<&str> {
         let passed = self
@@ -30,7 +30,7 @@ impl Comparison {
             .collect()
     }
 
-    /// The names of the tests that do not pass on one of the two, or on both.
+    /// The names of the tests that do not pass on Apache, on Quorate, or on either.
     fn remarkable(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self
             .apache
@@ -44,7 +44,7 @@ impl Comparison {
         names
     }
 
-    /// A line of the table of all suites.
+    /// Formats this suite's row in the summary table of all suites.
     #[must_use]
     pub fn row(&self) -> String {
         let counts = |results: &TestResults| {
@@ -63,7 +63,7 @@ impl Comparison {
         )
     }
 
-    /// The tests that do not pass everywhere, as a table; `None` when all pass.
+    /// Formats a table of the tests that do not pass on both implementations, or returns `None` if all pass.
     #[must_use]
     pub fn exceptions(&self) -> Option<String> {
         let names = self.remarkable();

@@ -14,7 +14,7 @@ pub enum TestResult {
 }
 
 impl TestResult {
-    /// The word for it in records and tables.
+    /// The name of this outcome in baseline files and result tables.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
@@ -37,7 +37,7 @@ pub fn failed(results: &TestResults) -> Vec<String> {
     failed.map(|(name, _)| name.clone()).collect()
 }
 
-/// How many have this word.
+/// Counts the tests whose outcome is `word`: `passed`, `failed` or `skipped`.
 #[must_use]
 pub fn count(results: &TestResults, word: &str) -> usize {
     results.values().filter(|v| v.word() == word).count()

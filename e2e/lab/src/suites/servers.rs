@@ -14,7 +14,7 @@ use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, tree};
 /// Number of acknowledged writes before a fault, and again after it.
 const WRITES: usize = 50;
 
-/// Timeout for those writes. The application may have to establish a new session.
+/// Timeout for [`WRITES`] acknowledged writes. The application may have to establish a new session.
 const WRITES_LIMIT: Duration = Duration::from_secs(180);
 
 /// Delay before the next write after a failed one.
@@ -77,7 +77,7 @@ impl Servers {
         Ok(owners.filter(|owner| *owner != 0).collect())
     }
 
-    /// Kills the leader with SIGKILL, and waits for the next one.
+    /// Kills the leader with SIGKILL, and waits until a new leader is elected.
     pub(super) fn kill_leader(&mut self) -> Result<()> {
         let leader = self.ensemble.leader()?;
         self.ensemble.server(leader)?.kill()?;

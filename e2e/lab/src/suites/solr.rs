@@ -91,7 +91,7 @@ impl Solr {
     }
 }
 
-/// How many replicas of a collection with one shard are active, on nodes that live.
+/// Counts the replicas of a single-shard collection that are active and on a live node.
 fn active_replicas(status: &Value, collection: &str) -> Option<usize> {
     let cluster = status.get("cluster")?;
     let live = cluster.get("live_nodes")?.as_array()?;

@@ -26,10 +26,10 @@ pub struct SuiteWorkspace {
 }
 
 impl SuiteWorkspace {
-    /// Makes the directory and writes the server's program into it.
+    /// Creates the directory, and writes the script that starts the server under test.
     ///
     /// # Errors
-    /// When the server is not to be had.
+    /// Fails if the server under test is not available.
     pub fn new(kind: Kind) -> Result<Self> {
         let directory = tempfile::Builder::new().prefix("suite-").tempdir()?;
         let place = Self { kind, directory };
@@ -42,31 +42,31 @@ impl SuiteWorkspace {
         Ok(place)
     }
 
-    /// The program that serves with the configuration file that it is given. Definitions are in
-    /// the environment, as `SERVER_JVMFLAGS`.
+    /// The path of the script that starts a server. It takes the configuration file as its argument, and system
+    /// properties in `SERVER_JVMFLAGS`.
     #[must_use]
     pub fn server(&self) -> PathBuf {
         self.path().join("server")
     }
 
-    /// The directory; it goes away with this value.
+    /// The temporary directory, which is deleted when the workspace is dropped.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Keeps the directory with its logs, and returns where it is.
+    /// Keeps the directory with its logs, and returns its path.
     #[must_use]
     pub fn keep(mut self) -> PathBuf {
         self.directory.disable_cleanup(true);
         self.directory.path().to_owned()
     }
 
-    /// Runs a test runner to its end, with its output in `log`. How it ends does not matter: the
-    /// tests that failed are in its report. Whatever it started is gone afterwards.
+    /// Runs a test runner until it exits, kills its remaining child processes, and returns the path of its log. The
+    /// exit status is ignored, because failed tests appear in the runner's report.
     ///
     /// # Errors
-    /// When it cannot be started, or does not end within `limit`.
+    /// Fails if the runner cannot be started, or does not exit within `limit`.
     pub fn run(
         &self,
         progress: &Progress,
@@ -92,7 +92,7 @@ impl SuiteWorkspace {
                 None => PollResult::Waiting(format!("runs, output in {}", log.display())),
             })
         });
-        // Servers of tests that did not stop theirs; there may be none.
+        // Kill any servers that the tests left running. The process group may already be empty.
         kill_process_group(group, Signal::KILL).unwrap_or_default();
         drop(child.wait());
         waited?;
@@ -113,10 +113,10 @@ fn apache_script() -> Result<String> {
     ))
 }
 
-/// Reads a report; a runner that wrote none is an error with the end of its log.
+/// Reads the report file of a test runner.
 ///
 /// # Errors
-/// When there is none.
+/// Fails with the end of `log` if the runner wrote no report.
 pub fn report(path: &Path, log: &Path) -> Result<String> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(text),

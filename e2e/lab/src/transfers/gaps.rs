@@ -10,8 +10,8 @@ use super::{LeaderChange, LeaderChangeKind};
 /// A write gap that began more than this long before a leader change is not attributed to that change.
 const AFTER: Duration = Duration::from_secs(10);
 
-/// Prints, of each kind of change, the gaps of all writers: of each the longest around each change.
-/// The clients of a server that was stopped are left out.
+/// Prints statistics of the write gaps for each kind of leader change. Each writer contributes its longest gap around
+/// each change. The clients of the stopped server are excluded.
 pub(crate) fn print(progress: &Progress, who: &str, ledgers: &[Ledger], changes: &[LeaderChange]) {
     for what in LeaderChangeKind::ALL {
         let mut gaps: Vec<f64> = changes
@@ -32,11 +32,12 @@ pub(crate) fn print(progress: &Progress, who: &str, ledgers: &[Ledger], changes:
     }
 }
 
-/// The gap in which the change lies; `None` for the clients of the server that went.
+/// Returns a writer's longest gap between writes around `change`, in milliseconds. Returns `None` if the
+/// writer's server was stopped.
 fn gap(writes: &[(Instant, u8)], change: &LeaderChange) -> Option<f64> {
     let at = change.at;
     let next = writes.iter().position(|(when, _)| *when > at)?;
-    // The write under way at that moment, and the one after it, may both be late.
+    // Look at several writes, because the write in flight during the change and the following write may both be delayed.
     let pairs = writes.get(next.checked_sub(1)?..)?.windows(2);
     let (before, server) = *writes.get(next - 1)?;
     if Some(server) == change.gone || before + AFTER < at {

@@ -48,7 +48,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn open(index: usize, shared: Arc<Shared>) -> Result<Self> {
         let at = (index / 2) % shared.addresses.len();
-        // The watcher of a node is on the server after that of its writer.
+        // Connect each watcher to a different server than its writer: the next in the list.
         let at = (at + index % 2) % shared.addresses.len();
         let address = *shared.addresses.get(at).context("no server")?;
         let mut client = Client::connect(address, LIMIT)?;
@@ -115,7 +115,7 @@ impl Session {
         Ok(())
     }
 
-    /// Waits for one change of the writer's node.
+    /// Sets a watch on the writer's znode, and checks that exactly one event reports the next change.
     fn watch(&mut self) -> Result<(), Failure> {
         let (_, before) = self.client.get(&self.path, true)?;
         if self.version.is_some_and(|v| v > before.version) {
@@ -146,7 +146,7 @@ impl Session {
         Ok(())
     }
 
-    /// The connection is gone: expected only when its server was down.
+    /// Records a lost connection, and resumes the session on the next server. The loss is acceptable only if the server was down.
     fn lost(&mut self, failure: &Failure) {
         let what = format!("session {}: {failure}", self.index);
         let loss = (now_ms(), self.server_id().into(), what);

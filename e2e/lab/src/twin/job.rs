@@ -68,10 +68,10 @@ pub struct Arguments {
     keeper_extensions: bool,
 }
 
-/// Runs the command.
+/// Runs the `twin` subcommand.
 ///
 /// # Errors
-/// When the answers differ.
+/// Fails if the responses of the two implementations differ.
 pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let kinds = [arguments.left, arguments.right];
     if let Some(filter) = &arguments.scenarios {
@@ -105,10 +105,10 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Runs scripts from the seed.
+/// Runs random scripts on each ensemble size, and returns the number of requests.
 ///
 /// # Errors
-/// When the answers differ; the text carries the shortest script that was found.
+/// Fails if the responses differ. The minimized script is printed to stderr.
 pub fn random(progress: &Progress, plan: &Plan) -> Result<usize> {
     let share = plan.requests.div_ceil(plan.servers.len().max(1));
     let limit = plan.limit / u32::try_from(plan.servers.len().max(1))?;
@@ -136,7 +136,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
         "twin: quorate-e2e twin --left {left} --right {right} --servers {servers} --requests {} --seed {}{flag}",
         plan.requests, plan.seed
     ));
-    // Only ours changes the members where nothing is said.
+    // Disable `reconfig` explicitly, because only Quorate enables it by default.
     settings.extra.push("reconfigEnabled=false".to_owned());
     let mut pair = Pair::start(plan.kinds, servers, &settings)?;
     let mut seeds = Random::new(plan.seed);
@@ -154,7 +154,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
             if differences >= plan.differences {
                 break;
             }
-            // What the difference left behind must not show up as another one.
+            // Start fresh servers, so that the diverged state is not reported as another difference.
             pair = Pair::start(plan.kinds, servers, &settings)?;
         }
         if reported.elapsed() > TELL_INTERVAL {
@@ -215,7 +215,7 @@ fn settings() -> Settings {
     Settings {
         tick: Duration::from_secs(2),
         extra: vec!["extendedTypesEnabled=true".to_owned()],
-        // Neither the container manager nor a disk may decide what is answered when.
+        // Disable the container cleanup and fsync, so that their timing cannot affect the responses.
         properties: vec![
             "znode.container.checkIntervalMs=2000000000".to_owned(),
             "zookeeper.forceSync=no".to_owned(),
@@ -228,7 +228,7 @@ fn settings() -> Settings {
 /// Runs the scenarios whose setup or own name contains `filter`.
 ///
 /// # Errors
-/// When the answers differ.
+/// Fails if the responses of the two implementations differ.
 pub fn scenarios(
     progress: &Progress,
     kinds: [Kind; 2],
@@ -254,10 +254,10 @@ pub fn scenarios(
     Ok(count)
 }
 
-/// Runs the scenarios of one setup; returns how many, and which differ.
+/// Runs the scenarios of one server setup. Returns how many ran, and the names of those whose responses differ.
 ///
 /// # Errors
-/// When the servers do not come up.
+/// Fails if the servers do not start.
 pub fn run_setup(
     progress: &Progress,
     kinds: [Kind; 2],

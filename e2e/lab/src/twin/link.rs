@@ -67,7 +67,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Connects.
+    /// Opens a TCP connection to `address`.
     ///
     /// # Errors
     /// When the server does not listen.
@@ -91,7 +91,7 @@ impl Link {
         })
     }
 
-    /// Connects with TLS; the handshake goes with what is sent first.
+    /// Opens a TLS connection to `address`. The handshake is deferred until the first send.
     ///
     /// # Errors
     /// When the server does not listen.
@@ -105,17 +105,17 @@ impl Link {
         Ok(link)
     }
 
-    /// Sends; whether the server still listens shows in what is heard.
+    /// Sends `bytes`. Errors are ignored, because the next read reports a closed connection.
     pub fn send(&mut self, bytes: &[u8]) {
         if let Some(stream) = &mut self.stream {
             drop(stream.send(bytes));
         }
     }
 
-    /// Takes the next frame, the end, or nothing after `limit`.
+    /// Waits up to `limit` for the next frame, or for the server to close the connection.
     ///
     /// # Errors
-    /// As the system's, resets excepted: they are ends.
+    /// Fails on an I/O error. A connection reset counts as a close, not as an error.
     pub fn hear(&mut self, limit: Duration) -> Result<FrameReadResult> {
         let until = Instant::now() + limit;
         loop {
@@ -151,7 +151,8 @@ impl Link {
         Some(frame)
     }
 
-    /// Reads once: how many bytes, 0 at the end, or `None` after `limit`.
+    /// Reads once from the socket into the buffer. Returns the number of bytes, 0 if the connection is
+    /// closed, or `None` on a timeout.
     fn fill(&mut self, limit: Duration) -> Result<Option<usize>> {
         self.buffer.drain(..self.start);
         self.start = 0;
@@ -169,7 +170,7 @@ impl Link {
             Ok(length) => Ok(Some(length)),
             Err(error) => {
                 let quiet = [ErrorKind::WouldBlock, ErrorKind::TimedOut];
-                // The last two are a TLS session's: no farewell, or an alert.
+                // These errors count as a close. The last two come from TLS: a missing `close_notify`, and an alert.
                 let ends = [
                     ErrorKind::ConnectionReset,
                     ErrorKind::BrokenPipe,

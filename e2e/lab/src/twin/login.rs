@@ -17,7 +17,7 @@ pub struct DigestResponse {
     pub proof: String,
 }
 
-/// Answers a challenge; nothing when there is no nonce in it.
+/// Computes the response to a DIGEST-MD5 challenge. Returns `None` if the challenge has no nonce.
 #[must_use]
 pub fn answer(login: &Login, challenge: &[u8]) -> Option<DigestResponse> {
     let challenge = std::str::from_utf8(challenge).ok()?;
@@ -46,7 +46,7 @@ pub fn answer(login: &Login, challenge: &[u8]) -> Option<DigestResponse> {
     })
 }
 
-/// What a token looks like without what is different each time.
+/// Formats a SASL token with its random part (the nonce or `rspauth`) replaced by its length, so that tokens can be compared.
 #[must_use]
 pub fn shape(token: &[u8]) -> String {
     let text = token.escape_ascii().to_string();

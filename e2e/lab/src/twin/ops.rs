@@ -16,13 +16,13 @@ macro_rules! on_a_path_with_watch {
 }
 
 on_a_path_with_watch! {
-    /// exists
+    /// Builds an `exists` request.
     exists = op::EXISTS;
-    /// getData
+    /// Builds a `getData` request.
     get = op::GET_DATA;
-    /// getChildren
+    /// Builds a `getChildren` request.
     children = op::GET_CHILDREN;
-    /// getChildren2
+    /// Builds a `getChildren2` request.
     children2 = op::GET_CHILDREN2;
 }
 
@@ -37,15 +37,15 @@ macro_rules! on_a_path {
 }
 
 on_a_path! {
-    /// sync
+    /// Builds a `sync` request.
     sync = op::SYNC;
-    /// getACL
+    /// Builds a `getACL` request.
     get_acl = op::GET_ACL;
-    /// getEphemerals
+    /// Builds a `getEphemerals` request.
     ephemerals = op::GET_EPHEMERALS;
-    /// getAllChildrenNumber
+    /// Builds a `getAllChildrenNumber` request.
     count = op::COUNT;
-    /// deleteContainer
+    /// Builds a `deleteContainer` request.
     delete_container = op::DELETE_CONTAINER;
 }
 
@@ -60,15 +60,15 @@ macro_rules! on_a_path_with_number {
 }
 
 on_a_path_with_number! {
-    /// delete, with the version
+    /// Builds a `delete` request. `number` is the expected version.
     delete = op::DELETE;
-    /// check, with the version
+    /// Builds a `check` request. `number` is the expected version.
     check = op::CHECK;
-    /// addWatch, with the mode
+    /// Builds an `addWatch` request. `number` is the watch mode.
     add_watch = op::ADD_WATCH;
-    /// checkWatches, with the type
+    /// Builds a `checkWatches` request. `number` is the watcher type.
     check_watches = op::CHECK_WATCHES;
-    /// removeWatches, with the type
+    /// Builds a `removeWatches` request. `number` is the watcher type.
     remove_watches = op::REMOVE_WATCHES;
 }
 
@@ -93,21 +93,21 @@ macro_rules! creates {
 }
 
 creates! {
-    /// create
+    /// Builds a `create` request.
     create = op::CREATE;
-    /// create2
+    /// Builds a `create2` request.
     create2 = op::CREATE2;
-    /// createContainer
+    /// Builds a `createContainer` request.
     create_container = op::CREATE_CONTAINER;
 }
 
-/// A create of a node that is open to everybody.
+/// Builds a `create` request with the open ACL.
 #[must_use]
 pub fn make(path: impl Into<Text>, data: impl Into<Data>, flags: i32) -> Request {
     create(path, data, OPEN, flags)
 }
 
-/// createTTL
+/// Builds a `createTTL` request.
 #[must_use]
 pub fn create_ttl(
     path: impl Into<Text>,
@@ -121,7 +121,7 @@ pub fn create_ttl(
     request
 }
 
-/// setData
+/// Builds a `setData` request.
 #[must_use]
 pub fn set(path: impl Into<Text>, data: impl Into<Data>, version: i32) -> Request {
     Request::new(
@@ -134,7 +134,7 @@ pub fn set(path: impl Into<Text>, data: impl Into<Data>, version: i32) -> Reques
     )
 }
 
-/// setACL
+/// Builds a `setACL` request.
 #[must_use]
 pub fn set_acl(path: impl Into<Text>, acl: impl Into<Acls>, version: i32) -> Request {
     Request::new(
@@ -147,43 +147,43 @@ pub fn set_acl(path: impl Into<Text>, acl: impl Into<Acls>, version: i32) -> Req
     )
 }
 
-/// ping
+/// Builds a `ping` request.
 #[must_use]
 pub fn ping() -> Request {
     Request::new(op::PING, Vec::new()).xid(-2)
 }
 
-/// closeSession
+/// Builds a `closeSession` request.
 #[must_use]
 pub fn close() -> Request {
     Request::new(op::CLOSE, Vec::new())
 }
 
-/// whoAmI
+/// Builds a `whoAmI` request.
 #[must_use]
 pub fn who_am_i() -> Request {
     Request::new(op::WHO_AM_I, Vec::new())
 }
 
-/// An operation without a body.
+/// Builds a request with any operation code and no body.
 #[must_use]
 pub fn unknown(op: i32) -> Request {
     Request::new(op, Vec::new())
 }
 
-/// multi
+/// Builds a `multi` request.
 #[must_use]
 pub fn multi(ops: Vec<Request>) -> Request {
     Request::new(op::MULTI, vec![Field::Ops(ops)])
 }
 
-/// multiRead
+/// Builds a `multiRead` request.
 #[must_use]
 pub fn multi_read(ops: Vec<Request>) -> Request {
     Request::new(op::MULTI_READ, vec![Field::Ops(ops)])
 }
 
-/// reconfig
+/// Builds a `reconfig` request.
 #[must_use]
 pub fn reconfig(
     joining: impl Into<Text>,
@@ -202,7 +202,7 @@ pub fn reconfig(
     )
 }
 
-/// auth
+/// Builds an `auth` request.
 #[must_use]
 pub fn auth(scheme: impl Into<Text>, data: impl Into<Data>) -> Request {
     let fields = vec![
@@ -213,13 +213,13 @@ pub fn auth(scheme: impl Into<Text>, data: impl Into<Data>) -> Request {
     Request::new(op::AUTH, fields).xid(-4)
 }
 
-/// sasl
+/// Builds a `sasl` request.
 #[must_use]
 pub fn sasl(token: impl Into<Data>) -> Request {
     Request::new(op::SASL, vec![Field::Data(token.into())])
 }
 
-/// setWatches; `zxid` counts from where the script began.
+/// Builds a `setWatches` request. `zxid` is relative to the start of the script.
 #[must_use]
 pub fn set_watches(
     zxid: i64,
@@ -236,7 +236,7 @@ pub fn set_watches(
     Request::new(op::SET_WATCHES, fields).xid(-8)
 }
 
-/// setWatches2; `zxid` counts from where the script began.
+/// Builds a `setWatches2` request. `zxid` is relative to the start of the script.
 #[must_use]
 pub fn set_watches2(
     zxid: i64,

@@ -36,18 +36,18 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Starts both sets.
+    /// Starts both sets of servers.
     ///
     /// # Errors
-    /// When a server does not come up.
+    /// Fails if a server does not start.
     pub fn start(kinds: [Kind; 2], servers: usize, settings: &Settings) -> Result<Self> {
         Self::start_with(kinds, servers, settings, None)
     }
 
-    /// Starts both sets; each server finds this snapshot.
+    /// Starts both sets of servers, with `snapshot`, if given, in each data directory.
     ///
     /// # Errors
-    /// When a server does not come up.
+    /// Fails if a server does not start.
     pub fn start_with(
         kinds: [Kind; 2],
         servers: usize,
@@ -82,7 +82,7 @@ impl Pair {
         })
     }
 
-    /// Runs a script on both, below a prefix that no script had before; stops at a difference.
+    /// Runs a script on both sets of servers, below a fresh path prefix. Stops at the first difference, and returns it.
     ///
     /// # Errors
     /// When a server cannot be reached.
@@ -104,7 +104,7 @@ impl Pair {
         }
         for side in &mut self.sides {
             let ended = side.end();
-            // A script may have killed its servers, or what it shows may have.
+            // Ignore a failed cleanup if the script may have killed servers: on purpose, or through a difference between them.
             let deadly = |line: &Line| line.step == Step::LoseQuorum || line.differs.is_some();
             if found.is_none() && !lines.iter().any(deadly) {
                 ended?;
@@ -129,7 +129,7 @@ impl Pair {
         Ok(received)
     }
 
-    /// Ends all servers of one side but one, and waits until that one serves reads only.
+    /// Kills all servers of one side except one follower, and waits until that follower serves in read-only mode.
     fn cut(&mut self, index: usize) -> Result<()> {
         let ensemble = self.ensembles.get_mut(index).context("two sides")?;
         let addresses = places(ensemble)?;
@@ -163,7 +163,8 @@ impl Pair {
         Ok(())
     }
 
-    /// What is wrong with the answers; nothing when all is as it should be.
+    /// Compares the two sides' responses to a step. Returns a description of the mismatch, or `None` if
+    /// they are equal or differ as expected.
     fn judge(&self, line: &Line, [left, right]: &[Transcript; 2]) -> Option<String> {
         let [left_kind, right_kind] = self.kinds;
         let Some(differs) = line.differs.as_ref().filter(|_| left_kind != right_kind) else {
@@ -182,7 +183,7 @@ impl Pair {
         })
     }
 
-    /// Keeps both directories, after a failure.
+    /// Keeps the directories of both ensembles for debugging, and returns their paths.
     #[must_use]
     pub fn keep(self) -> [PathBuf; 2] {
         self.ensembles.map(Ensemble::keep)
@@ -231,7 +232,7 @@ fn print_all(received: &Transcript) -> String {
     lines.join("\n")
 }
 
-/// Prints two lists side by side, line by line: equal lines once.
+/// Formats two transcripts as a line-by-line diff.
 fn compared(kinds: [Kind; 2], left: &Transcript, right: &Transcript) -> String {
     let [left_name, right_name] = kinds.map(Kind::name);
     let mut out = String::new();

@@ -109,7 +109,7 @@ const AUTHS: [(&str, &[u8]); 6] = [
     ("ip", b"whatever"),
 ];
 
-/// The operations, each as often as it should come.
+/// The operation codes to generate, each with its relative weight.
 const MIX: [(usize, i32); 27] = [
     (17, op::CREATE),
     (7, op::CREATE2),
@@ -140,8 +140,8 @@ const MIX: [(usize, i32); 27] = [
     (1, op::CHECK),
 ];
 
-/// Whether Apache answers what follows in the same burst as it comes: by the old ACL or the new one
-/// behind a setACL, with or without what a multi would have changed before it fell over a null.
+/// Whether Apache's replies to the requests that follow `request` in a burst depend on timing. After a setACL, they may use the
+/// old or the new ACL. After a multi that fails on a null in an ACL, they may or may not see its partial changes.
 fn leaves_to_chance(request: &Request) -> bool {
     let has_null = |field: &Field| matches!(field, Field::Acl(acl) if acl.has_null());
     let falls = |field: &Field| {
@@ -161,7 +161,7 @@ pub struct ScriptGenerator {
 }
 
 impl ScriptGenerator {
-    /// A maker of scripts for servers alone or for ensembles.
+    /// Creates a generator. If `ensemble` is set, it omits the requests that are only safe on a standalone server.
     #[must_use]
     pub fn new(seed: u64, ensemble: bool) -> Self {
         Self {
@@ -170,7 +170,7 @@ impl ScriptGenerator {
         }
     }
 
-    /// A whole script.
+    /// Generates the next random script.
     pub fn script(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for conn in 0..CONNS {
@@ -211,7 +211,7 @@ impl ScriptGenerator {
                 self.come_back(conn, steps);
             }
             3 => {
-                // The server closes the connection that is there.
+                // Resume the session while its connection is still open, which makes the server close the old connection.
                 if !self.ensemble {
                     self.come_back(conn, steps);
                 }
@@ -259,7 +259,7 @@ impl ScriptGenerator {
         steps.push(Step::Send(conn, requests));
     }
 
-    /// A connection that is refused, or has an odd time-out.
+    /// Adds a short-lived connection with an unusual or invalid connect request.
     fn guest(&mut self, steps: &mut Vec<Step>) {
         let plain = ConnectParams::default();
         let hello = match self.random.below(6) {
@@ -300,7 +300,7 @@ impl ScriptGenerator {
         }));
     }
 
-    /// A request that ends the connection.
+    /// Returns a request that makes the server close the connection.
     fn closer(&mut self) -> Request {
         match self.random.below(7) {
             0 => ops::auth("world", b"anyone"),
@@ -384,11 +384,12 @@ impl ScriptGenerator {
             }
             op::SET_WATCHES | op::SET_WATCHES2 => self.set_watches(op),
             op::RECONFIG => ops::reconfig((), "3", (), -1),
-            // A check alone closes the connection; it belongs into a multi.
+            // Wrap the check in a multi, because a standalone check closes the connection.
             op::CHECK => ops::multi(vec![ops::check(self.path(), self.version())]),
-            // Apache gives it a zxid, we do not (docs/reference/differences.md): all later ones would differ.
+            // Send a ping instead. Only Apache assigns a zxid to this request (docs/reference/differences.md), so all
+            // later zxids would differ.
             op::CREATE_SESSION => ops::ping(),
-            // An ensemble of Apache's is not to be trusted after that.
+            // Send a ping instead, because an Apache ensemble is unreliable after an unknown operation.
             _ if self.ensemble => ops::ping(),
             op => ops::unknown(op),
         }
@@ -403,7 +404,8 @@ impl ScriptGenerator {
             8 => 4,
             _ => self.pick(&[5, 6, 7, -1]),
         };
-        // A container that is ephemeral while it is not applied yet: no certain answer for children.
+        // Avoid ephemeral flags. Apache treats such a container as ephemeral until it is applied, so the result of
+        // creating a child depends on timing.
         let flags = if op == op::CREATE_CONTAINER && matches!(flags, 1 | 3) {
             flags - 1
         } else {
@@ -421,7 +423,7 @@ impl ScriptGenerator {
         let mut request = self.create(op::CREATE_TTL);
         let mut flags = self.pick(&[5, 5, 5, 6, 6, 0, 1, 7]);
         let ttl = self.pick(&[1i64 << 39, 1 << 39, 1 << 38, 0, -1, 1 << 40, i64::MAX]);
-        // Alone it kills the server.
+        // Outside a multi, a negative TTL without a TTL flag crashes Apache's server.
         if ttl < 0 && !in_multi && (0..5).contains(&flags) {
             flags = 5;
         }
@@ -432,8 +434,8 @@ impl ScriptGenerator {
         request
     }
 
-    /// An operation for a multi. In an ensemble its ACL is never null: Apache fails over that before
-    /// there is a zxid, and nobody hears of the request again.
+    /// Returns a random operation for a multi. In an ensemble its ACL never has a null: Apache then fails before it
+    /// assigns a zxid, and never replies.
     fn in_multi(&mut self) -> Request {
         let mut request = self.any_in_multi();
         if let Some(field @ Field::Acl(_)) = request.fields.get_mut(2) {

@@ -42,7 +42,7 @@ pub struct Normalizer {
 }
 
 impl Normalizer {
-    /// Nothing but when the servers began, and what stands for their ports.
+    /// Creates a normalizer from the servers' start time in milliseconds, and the placeholders for their ports.
     #[must_use]
     pub fn new(earliest: i64, ports: Vec<(String, String)>) -> Self {
         Self {
@@ -52,7 +52,7 @@ impl Normalizer {
         }
     }
 
-    /// Forgets the sessions, before a new script.
+    /// Prepares for a new script: sets the zxid to which others are relative, and forgets the session ids.
     pub fn rebase(&mut self, base: i64) {
         self.base = base;
         self.sessions.clear();
@@ -65,7 +65,7 @@ impl Normalizer {
         }
     }
 
-    /// A number for the session, in order of appearance.
+    /// Normalizes a session id to a placeholder that is numbered in order of first appearance.
     pub fn session(&mut self, id: i64) -> Value {
         if id == 0 {
             return Value::Number(0);
@@ -80,7 +80,7 @@ impl Normalizer {
         Value::Mapped(format!("session {index}"))
     }
 
-    /// The owner of a node: a session that was seen before.
+    /// Normalizes an `ephemeralOwner` to the placeholder of its session. An unknown id is kept unchanged.
     fn owner(&self, id: i64) -> Value {
         match self.sessions.iter().position(|known| *known == id) {
             Some(index) => Value::Mapped(format!("session {index}")),
@@ -88,8 +88,8 @@ impl Normalizer {
         }
     }
 
-    /// A time: it must fit the transaction that it is the time of. The begin of an epoch is no
-    /// transaction: what is set then, the members, has each server's own time.
+    /// Normalizes a timestamp to a placeholder that tells whether it matches the earlier timestamps of the same zxid.
+    /// The first zxid of an epoch is exempt, because each server sets the config znode's time from its own clock.
     fn time(&mut self, zxid: i64, time: i64) -> Value {
         if time == 0 {
             return Value::Number(0);
@@ -111,7 +111,7 @@ impl Normalizer {
                 for (from, to) in &self.ports {
                     text = text.replace(from, to);
                 }
-                // The version at the end is the id of a transaction.
+                // The config version at the end of the text is a zxid, so normalize it too.
                 if let Some((members, version)) = text.rsplit_once("version=") {
                     let number = i64::from_str_radix(version, 16).unwrap_or(-1);
                     let mapped = self.zxid(number);
@@ -124,7 +124,7 @@ impl Normalizer {
         }
     }
 
-    /// The password that belongs to a session: Java's generator, seeded with the id.
+    /// Computes a session's password as Apache does: with `java.util.Random`, seeded from the session id.
     #[must_use]
     pub fn password(id: i64) -> Vec<u8> {
         let mut seed = ((id ^ 0xB341_5C00) ^ 0x5_DEEC_E66D) & ((1 << 48) - 1);
@@ -145,40 +145,40 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// Begins at the start.
+    /// Creates a cursor at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// What was not read.
+    /// The bytes that have not been read yet.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// One byte.
+    /// Reads one byte.
     pub fn byte(&mut self) -> Option<u8> {
         let (byte, rest) = self.rest.split_first()?;
         self.rest = rest;
         Some(*byte)
     }
 
-    /// An `int`.
+    /// Reads a big-endian 32-bit integer.
     pub fn int(&mut self) -> Option<i32> {
         let (bytes, rest) = self.rest.split_first_chunk::<4>()?;
         self.rest = rest;
         Some(i32::from_be_bytes(*bytes))
     }
 
-    /// A `long`.
+    /// Reads a big-endian 64-bit integer.
     pub fn long(&mut self) -> Option<i64> {
         let (bytes, rest) = self.rest.split_first_chunk::<8>()?;
         self.rest = rest;
         Some(i64::from_be_bytes(*bytes))
     }
 
-    /// A buffer or string.
+    /// Reads a length-prefixed buffer or string. The inner `None` is null.
     pub fn bytes(&mut self) -> Option<Option<Vec<u8>>> {
         let length = self.int()?;
         if length == -1 {
@@ -202,9 +202,9 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// The body of the reply to an operation that went well.
+/// Decodes the body of a successful reply to `op`, and appends its fields to `out`.
 pub fn body(op: i32, cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) {
-    // A body that ends early leaves fewer fields, and that shows.
+    // A truncated body yields fewer fields, which the comparison detects.
     let _read_whole: Option<()> = read_body(op, cursor, known, out);
 }
 
@@ -270,8 +270,8 @@ fn stat(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) -
     Some(())
 }
 
-/// Entries that the identities of a caller were put in for stand in no certain order: neighbours
-/// with equal permissions and authenticating schemes are sorted.
+/// Decodes an ACL. The entries that an `auth` entry expands to have no defined order, so adjacent entries with equal
+/// permissions and a `digest`, `sasl` or `x509` scheme are sorted.
 fn acls(cursor: &mut Cursor<'_>, out: &mut Vec<Field>) -> Option<()> {
     let count = cursor.int()?;
     let mut entries = Vec::new();
@@ -329,7 +329,7 @@ fn entries(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>
     }
 }
 
-/// A reply: its header, its body, and what is behind.
+/// Decodes a reply into fields: its header, its body, and any trailing bytes.
 pub fn reply(op: i32, frame: &[u8], known: &mut Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(16);
@@ -345,7 +345,7 @@ pub fn reply(op: i32, frame: &[u8], known: &mut Normalizer) -> Vec<Field> {
     out
 }
 
-/// A watch event.
+/// Decodes a watch event into fields.
 pub fn event(frame: &[u8], known: &Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(6);

@@ -68,7 +68,7 @@ pub enum Field {
     Zxid(i64),
     /// Operations of a multi, with their headers and the end marker.
     Ops(Vec<Request>),
-    /// Bytes as they are.
+    /// Raw bytes, without a length prefix.
     Raw(Vec<u8>),
 }
 
@@ -80,11 +80,11 @@ pub struct Text(pub(super) Option<Vec<u8>>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Data(pub(super) Option<Vec<u8>>);
 
-/// A list of ACL entries, or null; as a string `"31 world:anyone; 1 ip:~"`, where `~` is null.
+/// A list of ACL entries, or null. The text form is `"31 world:anyone; 1 ip:~"`, where `~` is null.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acls(Option<Vec<Entry>>);
 
-/// A list of strings, any of them null, or null.
+/// A nullable list of nullable strings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Paths(pub(super) Option<Vec<Text>>);
 
@@ -119,7 +119,7 @@ impl From<Vec<u8>> for Data {
     }
 }
 impl Acls {
-    /// As a string; `None` for null.
+    /// Formats the ACL in its text form. Returns `None` for a null ACL.
     pub(super) fn text(&self) -> Option<String> {
         let entries = self.0.as_ref()?.iter().map(|Entry { perms, scheme, id }| {
             let [scheme, id] = [scheme, id].map(|part| part.as_deref().unwrap_or("~"));
@@ -128,7 +128,7 @@ impl Acls {
         Some(entries.collect::<Vec<_>>().join("; "))
     }
 
-    /// Whether an entry has a null in it.
+    /// Whether any ACL entry has a null scheme or id.
     #[must_use]
     pub fn has_null(&self) -> bool {
         let null = |entry: &Entry| entry.scheme.is_none() || entry.id.is_none();
@@ -176,30 +176,30 @@ impl From<Vec<String>> for Paths {
     }
 }
 
-/// What a request needs to know of where it is sent.
+/// The values, specific to one script run on one side, that are needed to encode a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame<'a> {
-    /// What `@` stands for.
+    /// The path prefix that replaces `@` in strings.
     pub prefix: &'a str,
-    /// What transaction ids are counted from.
+    /// The zxid at the start of the script, to which the zxids in requests are relative.
     pub base: i64,
 }
 
 /// A request: its operation and the fields of its body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The operation.
+    /// The operation code.
     pub op: i32,
-    /// The body.
+    /// The fields of the request body.
     pub fields: Vec<Field>,
-    /// The number that the reply carries; given in order where it is `None`.
+    /// The request's xid. `None` uses the connection's next xid.
     pub xid: Option<i32>,
-    /// How many bytes of the body are sent, when not all of them.
+    /// If set, the body is truncated to this many bytes.
     pub cut: Option<usize>,
 }
 
 impl Request {
-    /// A request of any shape.
+    /// Creates a request from any operation code and fields, which need not match.
     #[must_use]
     pub fn new(op: i32, fields: Vec<Field>) -> Self {
         Self {
@@ -210,35 +210,35 @@ impl Request {
         }
     }
 
-    /// The same with a number of its own.
+    /// Sets a fixed xid.
     #[must_use]
     pub fn xid(mut self, xid: i32) -> Self {
         self.xid = Some(xid);
         self
     }
 
-    /// The same with a body that ends after `bytes`.
+    /// Truncates the body to `bytes` bytes.
     #[must_use]
     pub fn cut(mut self, bytes: usize) -> Self {
         self.cut = Some(bytes);
         self
     }
 
-    /// The same with further bytes behind the body.
+    /// Appends extra bytes to the body.
     #[must_use]
     pub fn and(mut self, bytes: &[u8]) -> Self {
         self.fields.push(Field::Raw(bytes.to_vec()));
         self
     }
 
-    /// The same with another operation.
+    /// Replaces the operation code, and keeps the fields.
     #[must_use]
     pub fn op(mut self, op: i32) -> Self {
         self.op = op;
         self
     }
 
-    /// Whether the server may close the connection because of it.
+    /// Whether this request may make the server close the connection.
     #[must_use]
     pub fn may_close(&self) -> bool {
         match self.op {
@@ -256,7 +256,7 @@ impl Request {
         }
     }
 
-    /// Whether it leaves every other connection alone.
+    /// Whether this request changes nothing that another connection can observe.
     #[must_use]
     pub fn only_reads(&self) -> bool {
         matches!(
@@ -290,7 +290,7 @@ impl Request {
             && matches!(data, Some(Field::Data(Data(Some(_)))))
     }
 
-    /// The frame with its length.
+    /// Encodes the request as a length-prefixed frame.
     #[must_use]
     pub fn encode(&self, xid: i32, frame: Frame<'_>) -> Vec<u8> {
         let mut body = Vec::new();
@@ -328,7 +328,7 @@ fn put_buffer(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     }
 }
 
-/// Replaces each `@` by the prefix.
+/// Replaces each `@` in `text` with the script's path prefix.
 pub(super) fn placed(text: &[u8], prefix: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len() + prefix.len());
     for byte in text {

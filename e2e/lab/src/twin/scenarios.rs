@@ -51,10 +51,10 @@ struct ParsedFiles {
     scenarios: Vec<(String, Scenario)>,
 }
 
-/// All setups.
+/// Reads all server setups and their scenarios from the scenario files.
 ///
 /// # Errors
-/// With the file and the line that is wrong.
+/// Fails with the file and the line of a syntax error.
 pub fn all() -> Result<Vec<Setup>> {
     let files = fs::read_dir(root().join(DIRECTORY))?.map(|entry| Ok(entry?.path()));
     let mut files = files.collect::<Result<Vec<PathBuf>>>()?;
@@ -69,7 +69,7 @@ pub fn all() -> Result<Vec<Setup>> {
     found.finish()
 }
 
-/// Carries out the loops and variables of a file.
+/// Expands the Jinja loops and variables in a scenario file.
 fn expand(source: &str) -> Result<String> {
     let mut jinja = Environment::new();
     jinja.set_syntax(SyntaxConfig::builder().line_statement_prefix("%").build()?);

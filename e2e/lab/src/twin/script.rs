@@ -102,7 +102,7 @@ pub struct Login {
 }
 
 impl Step {
-    /// Whether other connections may hear of it.
+    /// Whether this step may cause events or a close on other connections.
     #[must_use]
     pub fn disturbs(&self) -> bool {
         match self {
@@ -147,7 +147,7 @@ impl From<Step> for Line {
     }
 }
 
-/// Prints steps as they stand in a scenario.
+/// Formats steps in the syntax of scenario files.
 #[must_use]
 pub fn print(steps: &[Step]) -> String {
     let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();

@@ -19,7 +19,7 @@ pub struct ShrunkScript {
     pub difference: Difference,
 }
 
-/// Runs plain steps.
+/// Runs steps that expect no intentional difference, and returns the first difference.
 ///
 /// # Errors
 /// When a server cannot be reached.
@@ -28,7 +28,7 @@ pub fn run(pair: &mut Pair, steps: &[Step]) -> Result<Option<Difference>> {
     pair.run(&lines)
 }
 
-/// Makes a script smaller. `None` when it shows no difference a second time.
+/// Minimizes a script that shows a difference. Returns `None` if the difference does not reproduce.
 ///
 /// # Errors
 /// When a server cannot be reached.
@@ -97,7 +97,7 @@ fn split_requests(steps: &[Step], index: usize) -> Parts {
     }
 }
 
-/// Leaves out ever smaller runs of parts.
+/// Delta debugging: tries to remove ever smaller chunks of the script, and keeps each removal after which a difference remains.
 fn fewer(
     pair: &mut Pair,
     steps: &mut Vec<Step>,

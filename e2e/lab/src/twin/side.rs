@@ -67,16 +67,16 @@ pub struct Side {
     addresses: BTreeMap<ConnectTarget, SocketAddr>,
     ensemble: bool,
     prefix: String,
-    /// What its answers are put into words with.
+    /// Normalizes the responses of this side.
     pub known: Normalizer,
-    /// The newest transaction that any server reported, counted from where the script began.
+    /// The newest zxid that any server has reported, relative to the start of the script.
     newest: i64,
     conns: BTreeMap<u8, Conn>,
     sessions: BTreeMap<u8, SavedSession>,
 }
 
 impl Side {
-    /// Servers at these addresses.
+    /// Creates a side for the servers at `addresses`, without connections.
     #[must_use]
     pub fn new(
         addresses: BTreeMap<ConnectTarget, SocketAddr>,
@@ -94,10 +94,10 @@ impl Side {
         }
     }
 
-    /// Begins a script whose nodes are below `prefix`.
+    /// Begins a script whose znodes are below `prefix`.
     ///
     /// # Errors
-    /// When the server does not tell its last transaction.
+    /// Fails if the server does not report its last zxid.
     pub fn start(&mut self, prefix: &str) -> Result<()> {
         prefix.clone_into(&mut self.prefix);
         let address = self.address(ConnectTarget::Leader)?;
@@ -110,8 +110,8 @@ impl Side {
         Ok(())
     }
 
-    /// Asks for the last transaction by a session of its own: its writes are answered with their
-    /// transactions, so that none can be under way behind them. `None` where not everybody is served.
+    /// Determines the last zxid with a temporary session. The replies to its writes carry their zxids, so no earlier
+    /// transaction can still be in flight. Returns `None` if the server does not serve that session.
     fn probe(&self, address: SocketAddr) -> Result<Option<i64>> {
         let mut link = Link::open(address)?;
         link.send(&self.greeting(&ConnectParams::default()));
@@ -126,7 +126,7 @@ impl Side {
         let mut last = None;
         while let FrameReadResult::Frame(frame) = link.hear(ANSWER_LIMIT)? {
             let mut cursor = Cursor::new(&frame);
-            // The greeting, which begins with a version of 0, is none of them.
+            // Use only the replies with xid 1 or 2. The connect response starts with the protocol version 0, so it is skipped.
             if let (Some(1 | 2), Some(zxid)) = (cursor.int(), cursor.long()) {
                 last = last.max(Some(zxid).filter(|zxid| *zxid > 0));
             }
@@ -134,10 +134,10 @@ impl Side {
         Ok(last)
     }
 
-    /// Ends a script: every session that it opened is closed.
+    /// Ends a script, and closes every session that it opened.
     ///
     /// # Errors
-    /// When a server is gone.
+    /// Fails if a server cannot be reached.
     pub fn end(&mut self) -> Result<()> {
         self.conns.clear();
         for (slot, kept) in std::mem::take(&mut self.sessions) {
@@ -188,7 +188,7 @@ impl Side {
         self.conns.get_mut(&conn).context("a connection just made")
     }
 
-    /// Sends what the step sends.
+    /// First phase of a step: opens or drops its connection, and sends its requests.
     ///
     /// # Errors
     /// When a server cannot be reached.
@@ -243,7 +243,7 @@ impl Side {
         conn.link.send(&bytes);
     }
 
-    /// Takes the answers on the step's own connection, and asks the others for what they heard.
+    /// Second phase of a step: reads the responses on its own connection, and pings the other connections to flush their events.
     ///
     /// # Errors
     /// When a server cannot be reached.
@@ -289,10 +289,10 @@ impl Side {
         Ok(out)
     }
 
-    /// Takes what the other connections heard.
+    /// Last phase of a step: reads the events and closes on the other connections into `out`.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails on an I/O error, or if a server does not catch up in time.
     pub fn finish(&mut self, step: &Step, out: &mut Transcript) -> Result<()> {
         if step.disturbs() {
             let own = own(step);
@@ -311,7 +311,7 @@ impl Side {
         Ok(())
     }
 
-    /// Asks the connections that reported an older transaction than others until they tell the newest.
+    /// Repeats sync and ping on each connection that reported an old zxid, until it reports the newest zxid.
     fn catch_up(&mut self, out: &mut Transcript) -> Result<()> {
         let newest = out.iter().filter_map(|(_, item)| item.zxid()).max();
         self.newest = self.newest.max(newest.unwrap_or_default());
@@ -340,7 +340,7 @@ impl Side {
         Ok(())
     }
 
-    /// Hears everything up to the barrier, or the end.
+    /// Reads a connection's frames into `out`, until the reply to the barrier ping, a close or a timeout.
     fn hear(&mut self, number: u8, may_close: bool, out: &mut Transcript) -> Result<()> {
         let Some(conn) = self.conns.get_mut(&number) else {
             out.push((number, TranscriptEntry::Closed(Vec::new())));
@@ -366,7 +366,7 @@ impl Side {
                     out.push((number, TranscriptEntry::Silence));
                     break;
                 }
-                // It did not close; then it answers a ping.
+                // The server has not closed the connection, so send a barrier ping, which it must answer.
                 FrameReadResult::Silence if conn.greeted => {
                     let bytes = conn.barrier(false);
                     conn.link.send(&bytes);
@@ -393,7 +393,7 @@ impl Side {
         let until = Instant::now() + UNTIL_LIMIT;
         loop {
             let mut heard = Vec::new();
-            // How often it is asked must not show in later numbers.
+            // Use a fixed xid, so that the number of polls does not affect the xids of later requests.
             self.send(number, &[request.clone().xid(UNTIL_XID)]);
             self.hear(number, request.may_close(), &mut heard)?;
             let wanted = Value::Number(error.into());
@@ -417,7 +417,7 @@ impl Side {
         }
     }
 
-    /// Hears the reply to a sasl request; its token is given back, not compared.
+    /// Reads the reply to a SASL request, and returns its token. The transcript gets the token without its random part.
     fn token(&mut self, number: u8, out: &mut Transcript) -> Result<Vec<u8>> {
         let mut heard = Vec::new();
         self.hear(number, true, &mut heard)?;
@@ -453,7 +453,7 @@ impl Conn {
         bytes
     }
 
-    /// What a frame is; nothing for the answer to our own sync.
+    /// Decodes a frame into a transcript entry. Returns `None` for the reply to a barrier sync.
     fn item(&mut self, frame: &[u8], known: &mut Normalizer) -> Option<TranscriptEntry> {
         let mut cursor = Cursor::new(frame);
         let (Some(xid), Some(_zxid)) = (cursor.int(), cursor.long()) else {
@@ -496,7 +496,7 @@ fn own(step: &Step) -> Option<u8> {
     }
 }
 
-/// What `srvr` tells once it tells the same for a while: it may be a transaction late.
+/// Polls `srvr` until its zxid is stable, because that output may lag by a transaction.
 fn stable_zxid(address: SocketAddr) -> Result<i64> {
     let (mut last, mut since) = (None, Instant::now());
     loop {
@@ -514,7 +514,7 @@ fn stable_zxid(address: SocketAddr) -> Result<i64> {
     }
 }
 
-/// Hears plain text up to its end.
+/// Reads a plain-text response until the server closes the connection.
 fn text(link: &mut Link) -> Result<TranscriptEntry> {
     Ok(match link.hear(ANSWER_LIMIT)? {
         FrameReadResult::Closed(text) => TranscriptEntry::Text(text),

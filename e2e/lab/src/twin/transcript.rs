@@ -24,12 +24,12 @@ pub enum TranscriptEntry {
     Applied(Value),
     /// A plain-text response.
     Text(Vec<u8>),
-    /// The awaited state change has occurred.
+    /// The request of an `Until` step has returned the awaited error code.
     Reached,
 }
 
 impl TranscriptEntry {
-    /// The transaction that it tells of, counted from where the script began.
+    /// The zxid in this entry, if it has one, relative to the start of the script.
     #[must_use]
     pub fn zxid(&self) -> Option<i64> {
         let value = match self {
@@ -54,8 +54,8 @@ impl TranscriptEntry {
 /// A sequence of transcript entries, each with its connection number.
 pub type Transcript = Vec<(u8, TranscriptEntry)>;
 
-/// The nodes of a closed session go in no certain order: its events are sorted. Those of any other
-/// transaction are in order, and its number is in the reply to its request.
+/// Sorts the watch events of each session close, because its ephemeral znodes are deleted in no defined order. The
+/// events of other transactions, recognized by the zxid in a write's reply, keep their order.
 pub(super) fn sort_closes(out: &mut Transcript) {
     let first = |item: &TranscriptEntry| {
         let TranscriptEntry::Event(fields) = item else {
@@ -82,7 +82,7 @@ pub(super) fn sort_closes(out: &mut Transcript) {
     }
 }
 
-/// Prints what was heard, one line each.
+/// Formats a transcript entry and its connection number as one line.
 #[must_use]
 pub fn print(heard: &(u8, TranscriptEntry)) -> String {
     let (conn, item) = heard;

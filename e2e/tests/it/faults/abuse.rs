@@ -16,7 +16,7 @@ fn ensemble_keeps_serving_after_garbage_on_all_ports() -> Result<()> {
     garbage::run(&Progress::default(), plan)
 }
 
-/// `./run killloop` runs more kills.
+/// Runs a short kill loop. `./run killloop` runs more kills.
 fn kill_repeatedly(servers: usize, kills: u32, no_force_sync: bool) -> Result<()> {
     let plan = kill_loop::Plan {
         kind: Kind::Quorate,

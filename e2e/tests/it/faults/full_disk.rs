@@ -34,7 +34,7 @@ impl SmallDisk {
         Ok(Self(path.to_owned()))
     }
 
-    /// Takes all free space with a foreign file.
+    /// Fills all free space with a file that does not belong to the server.
     fn fill(&self) -> Result<()> {
         let mut filler = File::create(self.0.join("filler"))?;
         while filler.write(&[0; 4096]).is_ok_and(|len| len > 0) {}
@@ -57,7 +57,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Detached, it goes as soon as nobody uses it; there is no one to tell of a failure.
+        // A lazy unmount completes once the file system is unused. Errors are ignored, because `drop` cannot report them.
         unmount(&self.0, UnmountFlags::DETACH).ok();
     }
 }
@@ -119,7 +119,7 @@ impl SmallEnsemble {
         self.check("leader change")
     }
 
-    /// Restarts a follower as it is and empty, and then the leader.
+    /// Restarts a follower with its data and then with an empty disk, and then restarts the leader.
     fn replace_servers(&mut self) -> Result<()> {
         let follower = self.ensemble.leader()? % 3 + 1;
         self.ensemble.server(follower)?.kill()?;
@@ -223,7 +223,7 @@ fn server_with_full_disk_logs_needed_bytes_and_resumes_when_volume_grows() -> Re
 #[test]
 fn full_disk_with_enforce_capacity_off_exits_server_and_loses_no_acknowledged_write() -> Result<()>
 {
-    // Logs grow in small steps, so that the disk fills with transactions.
+    // Preallocate the log in small steps, so that the disk fills with transactions and not with padding.
     let settings = Settings {
         extra: vec![
             "preAllocSize=64".to_owned(),
@@ -268,7 +268,7 @@ fn server_started_on_full_disk_opens_no_session_and_exits_with_error() -> Result
     let disk = SmallDisk::mounted_at(&directory, 1)?;
     disk.fill()?;
     server.start()?;
-    // Opening a session is a write; the server may also find out before it serves anyone.
+    // Opening a session is a write, so it must fail. The server may also notice the full disk before it starts serving.
     let session = server.wait_serving(LIMIT).is_ok()
         && Client::connect(server.client_address(), LIMIT).is_ok();
     ensure!(!session, "a session on a full disk");

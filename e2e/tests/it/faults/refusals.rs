@@ -14,7 +14,7 @@ use crate::interop::write_some;
 /// Timeout for a server to exit with a startup error.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Starts the server and expects it to give up, naming each of `words`.
+/// Starts the server, and checks that it exits with an error that contains each of `words`, without changing its data directory.
 fn refuses(server: &mut Server, words: &[&str]) -> Result<()> {
     let directory = server.data_directory();
     let before = directory_digest::directory(&directory)?;
@@ -92,7 +92,7 @@ fn corrupt_snapshot_without_logs_fails_startup_with_file_and_offset_in_error() -
     let middle = bytes.len() / 2;
     *bytes.get_mut(middle).context("an empty snapshot")? ^= 0x40;
     fs::write(&newest, bytes)?;
-    // With the log an older one would do.
+    // Remove the logs, or the server would recover from an older snapshot.
     for file in files(server, "log.")? {
         fs::remove_file(file)?;
     }
@@ -106,12 +106,12 @@ fn corrupt_snapshot_without_logs_fails_startup_with_file_and_offset_in_error() -
     )
 }
 
-/// The snapshot of the latest state.
+/// The path of the server's newest snapshot.
 fn newest_snapshot(server: &Server) -> Result<PathBuf> {
     files(server, "snapshot.")?.pop().context("no snapshot")
 }
 
-/// The files of its data directory whose names begin so.
+/// Lists the server's files that are named `prefix` plus a zxid, oldest first.
 fn files(server: &Server, prefix: &str) -> Result<Vec<PathBuf>> {
     numbered(&server.data_directory().join("version-2"), prefix)
 }

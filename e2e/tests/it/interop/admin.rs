@@ -56,7 +56,8 @@ const ADDED_LINK: &str = "<a href=\"/commands/shed_connections\">shed_connection
 /// A server's responses, keyed by command.
 type Responses = BTreeMap<String, String>;
 
-/// Asks a server alone everything, while a client with an ephemeral and two watches is connected.
+/// Sends every four-letter word and HTTP command to a standalone server, while a client with an
+/// ephemeral znode and two watches is connected.
 fn ask_all(kind: Kind) -> Result<(Responses, Responses)> {
     let settings = Settings {
         extra: vec!["admin.enableServer=true".to_owned()],
@@ -86,7 +87,7 @@ fn ask_all(kind: Kind) -> Result<(Responses, Responses)> {
     Ok((words, http))
 }
 
-/// The body of a page.
+/// Sends an HTTP GET request, and returns the response body.
 pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, LIMIT)?;
     stream.set_read_timeout(Some(LIMIT))?;
@@ -98,17 +99,17 @@ pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
     Ok(body.to_owned())
 }
 
-/// An answer with everything that must differ taken out of it.
+/// Normalizes the response to a four-letter word: removes the numbers, paths and versions that differ between servers.
 fn shape(answer: &str) -> Vec<String> {
     let mut out = Vec::new();
     for line in answer.split('\n') {
-        // The rest of these lines is a directory, a build or a moment.
+        // The rest of these lines is a directory path or build information, so compare only their prefix.
         let head = ["dataDir=", "dataLogDir=", "Zookeeper version:"];
         if let Some(head) = head.into_iter().find(|head| line.starts_with(head)) {
             out.push(head.to_owned());
             continue;
         }
-        // In which buckets sessions and connections lie, and in how many, depends on the moment too.
+        // The expiry buckets of sessions and connections depend on timing, and so does their number.
         if line.contains(" expire at ") {
             out.push("# expire at".to_owned());
             continue;
@@ -135,13 +136,13 @@ fn shape(answer: &str) -> Vec<String> {
     out
 }
 
-/// The members of a command's answer.
+/// The structure of a JSON response: its field names, without their values.
 #[derive(PartialEq)]
 struct Members {
-    /// The names at the top, in the order of the text.
+    /// The top-level field names, in the order of the response.
     top: Vec<String>,
-    /// The paths of all members. They have no order: Apache writes the members of a Java object in
-    /// the order of reflection, which differs between starts of the JVM.
+    /// The paths of all fields, at any depth. They are unordered, because Apache writes the fields of a Java object in
+    /// reflection order, which differs between starts of the JVM.
     paths: BTreeSet<String>,
 }
 
@@ -162,7 +163,8 @@ impl Members {
     }
 }
 
-/// Names that are numbers count as one name: they are session ids and expiry times.
+/// Adds the path of each field in `value` to `paths`. Numeric field names become `#`, because they are
+/// session ids or expiry times.
 fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
     match value {
         Value::Object(members) => {
@@ -182,7 +184,7 @@ fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
     }
 }
 
-/// Names before the separator.
+/// Returns the keys of a response whose lines are a key, `separator` and a value.
 fn names(answer: &str, separator: char) -> BTreeSet<&str> {
     let lines = answer.lines();
     lines
@@ -197,7 +199,7 @@ fn four_letter_words_and_admin_commands_match_apache_output() -> Result<()> {
     let mut different = Vec::new();
     for word in WORDS {
         let (theirs, ours) = (&apache_words[word], &our_words[word]);
-        // Apache lists connections in no order.
+        // Sort the lines, because Apache lists connections in no defined order.
         let [mut their_shape, mut our_shape] = [shape(theirs), shape(ours)];
         their_shape.sort_unstable();
         our_shape.sort_unstable();

@@ -39,7 +39,7 @@ fn delete_op(path: &str) -> MultiOp {
     }
 }
 
-/// Writes that succeed, one after the other, and what a stranger and mistakes get.
+/// Sends the writes to be audited: first successful ones, then ones that fail because of an ACL or the state of the tree.
 fn ask(client: &mut Client) -> Result<()> {
     client.create("/a", b"", PERSISTENT)?;
     client.create("/a/n-", b"", SEQUENTIAL)?;
@@ -108,7 +108,7 @@ fn ask(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// The lines of the audit log of a server of this kind, after all those requests and its end.
+/// Sends the test requests to a new server of the implementation `kind`, stops it, and returns its normalized audit lines.
 fn lines(kind: Kind) -> Result<Vec<String>> {
     let settings = Settings {
         extra: vec!["audit.enable=true".to_owned()],
@@ -146,7 +146,7 @@ fn lines(kind: Kind) -> Result<Vec<String>> {
         Some(format!("{} {}", level.unwrap_or_default(), plain(mark.1)))
     });
     let mut reported: Vec<String> = reported.collect();
-    // Which of several ephemerals goes first is left to chance.
+    // Sort the deletions of the ephemeral znodes, because their order is not defined.
     let is_end = |line: &String| line.contains(EPHEMERAL_GONE);
     let first = reported.iter().position(is_end).unwrap_or(0);
     let last = reported.iter().rposition(is_end).map_or(0, |at| at + 1);
@@ -156,7 +156,7 @@ fn lines(kind: Kind) -> Result<Vec<String>> {
     Ok(reported)
 }
 
-/// A line without the session, and with the names in their order.
+/// Normalizes an audit line: masks the session id, and sorts the user names.
 fn plain(line: &str) -> String {
     let fields = line.split('\t').map(|field| match field.split_once('=') {
         Some(("session", _)) => "session=*".to_owned(),

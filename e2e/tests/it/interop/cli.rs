@@ -168,7 +168,7 @@ deleteall /a
 /// The result of running the script: the output of each command, and the exit code.
 type ScriptOutput = (Vec<(String, Vec<String>)>, Option<i32>);
 
-/// Runs `command` with the script typed into it.
+/// Runs the shell `command` with [`SCRIPT`] as its standard input.
 fn type_script(mut command: Command, log: &Path) -> Result<ScriptOutput> {
     let lines: Vec<&str> = SCRIPT.lines().filter(|line| !line.is_empty()).collect();
     let file = fs::File::create(log)?;
@@ -190,7 +190,7 @@ fn type_script(mut command: Command, log: &Path) -> Result<ScriptOutput> {
     let output = fs::read_to_string(log)?;
     let mark = format!("{MARK_OUTPUT}\n");
     let mut parts = output.split(&mark);
-    // Before the first mark there is what each says when it starts.
+    // Skip the shell's startup output, which precedes the first marker.
     parts.next();
     let parts: Vec<Vec<String>> = parts.map(normalized).collect();
     ensure!(
@@ -202,8 +202,8 @@ fn type_script(mut command: Command, log: &Path) -> Result<ScriptOutput> {
     Ok((lines.zip(parts).collect(), status.code()))
 }
 
-/// What is compared of the output of one command. Events come on a thread of their own in zkCli, so
-/// they are compared separately, as `events` does.
+/// Normalizes the output of one command for comparison. Watch events are removed, because zkCli prints them from
+/// another thread. `events` extracts them for a separate comparison.
 fn normalized(part: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut text = part.to_owned();
@@ -215,7 +215,7 @@ fn normalized(part: &str) -> Vec<String> {
     ] {
         text = text.replace(&format!("org.apache.commons.cli.{name}Exception: "), "");
     }
-    // zkCli names unknown commands twice, and adds its cause to a bad ACL.
+    // zkCli prints "Command not found" twice, and adds a line with the cause to an ACL error.
     text = text.replace(
         "Command not found: Command not found ",
         "Command not found: ",
@@ -246,8 +246,8 @@ fn normalized(part: &str) -> Vec<String> {
     lines
 }
 
-/// The events in the output, in their order, without their zxids: what zkCli refuses by itself takes
-/// none, and some of that we leave to the server. Only zkCli tells of its own closing.
+/// Returns the watch events in a shell's output, in order. Zxids are removed, because zkCli rejects some commands locally that
+/// our shell sends to the server, where they use a zxid. The `Closed` event, which only zkCli prints, is removed too.
 fn events(log: &Path) -> Result<Vec<String>> {
     let output = fs::read_to_string(log)?;
     let events = output

@@ -8,8 +8,8 @@ use quorate_testkit::peers::{Ensemble, Kind, Settings, tree};
 
 use super::{equal_trees, write_some};
 
-/// Lets `from` write, `to` read and write on, and `from` read again; snapshots are frequent, so
-/// that logs and snapshots both matter.
+/// Switches all servers from the implementation `from` to `to` and back, with writes before each switch, and checks
+/// that the tree is unchanged. Snapshots are frequent, so that both logs and snapshots are read.
 fn transfer(from: Kind, to: Kind, servers: usize) -> Result<()> {
     let settings = Settings {
         extra: vec!["snapCount=100".to_owned()],
@@ -72,7 +72,7 @@ fn member_with_apaches_unfinished_snapshot_newer_than_its_log_is_synchronized() 
     assert_eq!(alarms::set_aside(&ensemble)?.len(), 1);
     alarms::check_none(&ensemble)?;
 
-    // The same report is an alarm unless Apache has left the snapshot.
+    // The same log message counts as a false alarm if the harness does not know that Apache left the snapshot unfinished.
     ensemble.server(follower)?.unfinished_snapshots.clear();
     assert!(alarms::check_none(&ensemble).is_err());
     Ok(())

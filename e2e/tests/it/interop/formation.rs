@@ -67,7 +67,7 @@ impl Pod {
         format!("server.{id}={host}:{quorum}:{election}:participant;{host}:{client}")
     }
 
-    /// Writes `zoo.cfg` with this list and starts.
+    /// Writes `zoo.cfg` with the member lines in `list`, and starts the server.
     fn start(&mut self, list: &str) -> Result<()> {
         fs::create_dir_all(self.data())?;
         let (host, data) = (self.host(), self.data());
@@ -216,7 +216,7 @@ impl PodFixture {
         Ok(())
     }
 
-    /// None of them serves any more: each hears of the end of the leadership for itself.
+    /// Waits until each of these servers has stopped serving. They notice the loss of the quorum at different times.
     fn wait_ended(&mut self, ids: &[u8]) -> Result<()> {
         for id in ids {
             wait_for("the end of the lead", START_LIMIT, || {
@@ -227,7 +227,7 @@ impl PodFixture {
         Ok(())
     }
 
-    /// None of them serves for a while.
+    /// Checks that none of these servers serves during the period `watched`.
     fn watch_idle(&mut self, ids: &[u8], watched: Duration) -> Result<()> {
         for id in ids {
             self.pod(*id)?.wait_status("a status", |_| true)?;
@@ -244,7 +244,7 @@ impl PodFixture {
         Ok(())
     }
 
-    /// Servers 1 to 3, formed and serving.
+    /// Starts servers 1 to 3, bootstraps them through `POST /v1/form`, and waits until they serve.
     fn formed(&mut self) -> Result<()> {
         let list = self.list(&[1, 2, 3]);
         self.start(&[1, 2, 3], &list)?;
@@ -261,7 +261,7 @@ impl PodFixture {
         }
         for id in 1..=3 {
             let (code, answer) = self.pod(id)?.form(ENSEMBLE)?;
-            // The last one may follow the two others by now, which is as good.
+            // Server 3 may answer 409, because it may already follow the two others.
             ensure!(code == 200 && field(&answer, "formed") == true || id == 3 && code == 409);
         }
         self.wait_serving(&[1, 2, 3])?;
@@ -280,7 +280,6 @@ impl PodFixture {
     fn write(&mut self, id: u8, path: &str) -> Result<()> {
         let pod = self.pod(id)?;
         let address = (pod.host(), pod.ports.client).into();
-        // The session is not closed before the write is done everywhere that matters.
         let mut client = Client::connect(address, LIMIT)?;
         client.create(path, b"", PERSISTENT)?;
         client.close()?;
@@ -319,7 +318,7 @@ fn joins(status: &Value) -> bool {
     field(status, "joining") == true && field(status, "serving") == true
 }
 
-/// A member of an object; null where there is none.
+/// Returns a field of a JSON object, or null if it is missing.
 fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
     object.get(name).unwrap_or(&Value::Null)
 }
@@ -330,7 +329,7 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
     place.formed()?;
     place.write(1, "/formed")?;
 
-    // A fourth that is in no list.
+    // Start a fourth server that is not in the member list, and add it with a reconfiguration.
     let list = place.list(&[1, 2, 3]);
     place.start(&[4], &list)?;
     let four = place.pod(4)?;
@@ -356,7 +355,7 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
     };
     place.pod(4)?.wait_status("a member", added)?;
 
-    // The second is down while it is removed, and does not hear of it.
+    // Remove server 2 while it is down, so that it misses the change.
     place.kill(&[2])?;
     place.wait_serving(&[1, 3, 4])?;
     let (code, answer) = place.pod(4)?.reconfig(&json!({"leaving": [2]}))?;
@@ -378,7 +377,7 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
     );
     place.has(2, "/without-2")?;
 
-    // A disk is lost: no vote until a leader has synchronized it, and a vote then.
+    // Wipe the disk of server 3. It must not vote until a leader has synchronized it, and must vote afterwards.
     place.kill(&[3])?;
     fs::remove_dir_all(place.pod(3)?.data())?;
     place.start(&[3], &newer)?;
@@ -392,7 +391,7 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
     place.kill(&[1])?;
     place.wait_serving(&[3, 4])?;
     place.write(3, "/without-1")?;
-    // With a joiner and one of three members there is no quorum.
+    // One of three voters and a non-member that is joining must not form a quorum.
     place.kill(&[4])?;
     place.wait_ended(&[2, 3])?;
     place.watch_idle(&[2, 3], WATCHED)
@@ -409,7 +408,7 @@ fn removed_majority_restarted_on_old_data_cannot_form_quorum() -> Result<()> {
     place.start(&[1, 2, 3], &list)?;
     place.wait_serving(&[1, 2, 3])?;
     let (code, answer) = place.pod(1)?.reconfig(&json!({"leaving": [2, 3]}))?;
-    // The leader may be one of those who leave; then the answer can be lost, and the change is not.
+    // If the leader is among the removed servers, the response can be lost (504) although the change commits.
     ensure!([200, 504].contains(&code), "{code} {answer}");
     let one = |s: &Value| {
         field(field(s, "config"), "voters") == &json!([1]) && field(s, "role") == "leader"
@@ -431,7 +430,7 @@ fn removed_majority_restarted_on_old_data_cannot_form_quorum() -> Result<()> {
         place.has(id, "/of-one")?;
     }
     ensure!(place.pod(1)?.mode()? == "leader");
-    // Without the one they are nobody again, with what they have now.
+    // Once server 1, the only voter, is down, the two removed servers must stop serving although their data is current.
     place.kill(&[1])?;
     for id in [2, 3] {
         wait_for("the end of the lead", START_LIMIT, || {

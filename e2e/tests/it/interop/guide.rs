@@ -30,7 +30,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 /// Number of servers tested concurrently. Each spends some time waiting, but a small machine has only two cores.
 const AT_ONCE: usize = 4;
 
-/// Starts a server with a form, in `home`.
+/// Starts a server in `home` with an example configuration.
 fn start(
     kind: Kind,
     form: &ConfigExample,
@@ -73,7 +73,7 @@ fn start(
     Ok((Process::start(&mut command, &log)?, doors))
 }
 
-/// Waits until a server shows what becomes of it.
+/// Waits until the server serves, is in leader election, or has exited.
 fn outcome(process: &mut Process, doors: &ServerProbe) -> Result<Outcome> {
     let outcome = wait_for("a server", PATIENCE, || match process.ended() {
         Ok(Some(status)) => Ok(Outcome::Ends(status.code())),
@@ -105,7 +105,8 @@ fn check(kind: Kind, form: &ConfigExample, shared: &SharedFixtures) -> Result<()
         Kind::Apache => form.warnings.0,
         Kind::Quorate => form.warnings.1,
     };
-    // Apache's servers warn of much in any case, and ours of a slow disk.
+    // For Quorate, consider only warnings about `zoo.cfg`, because it may also warn of a slow disk.
+    // Apache always warns of many things.
     let about_the_file = |line: &&str| kind == Kind::Apache || line.contains("zoo.cfg: ");
     let warnings = said.lines().filter(|line| line.contains(" WARN "));
     let warnings: Vec<&str> = warnings.filter(about_the_file).collect();

@@ -40,7 +40,7 @@ fn inspect(arguments: &[&str], file: &Path) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The blocks of nodes, whatever their order, without how the data is shown when there is none.
+/// Splits a snapshot dump into one text block for each znode, so that dumps can be compared regardless of order.
 fn nodes(text: &str) -> BTreeSet<String> {
     let blocks = text.split("----\n").filter(|block| block.starts_with('/'));
     blocks.map(str::to_owned).collect()
@@ -61,7 +61,7 @@ fn files_read_alike(kind: Kind) -> Result<()> {
         let class = "org.apache.zookeeper.server.persistence.TxnLogToolkit";
         let theirs = apache_tool(class, &["-d"], &log)?;
         let own = inspect(&["log"], &log)?;
-        // The header of our logs holds a number that Apache leaves at 0 and prints.
+        // The dumps must be identical, including the line with the log header.
         ensure!(theirs == own, "{}:\n{theirs}\n{own}", log.display());
     }
     let snapshot = numbered(&files, "snapshot.")?

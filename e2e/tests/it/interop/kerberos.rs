@@ -19,7 +19,7 @@ const SERVICE: &str = "zookeeper/localhost";
 /// Timeout for a server to log a rejected login.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
-/// What names the files of a server that shows or takes tickets.
+/// The system properties that point a server to its JAAS file and its `krb5.conf`.
 fn properties(kdc: &Kdc, jaas: &Path) -> Vec<String> {
     let krb5 = kdc.krb5_conf(Clock::Right);
     vec![
@@ -28,7 +28,7 @@ fn properties(kdc: &Kdc, jaas: &Path) -> Vec<String> {
     ]
 }
 
-/// A section of a JAAS file.
+/// Formats a JAAS section that logs in as `principal` with a keytab.
 fn section(name: &str, keytab: &Path, principal: &str) -> String {
     format!(
         "{name} {{\n  com.sun.security.auth.module.Krb5LoginModule required\n  useKeyTab=true storeKey=true \
@@ -77,19 +77,19 @@ impl Setup {
         Ok(format!("localhost:{port}"))
     }
 
-    /// Kazoo, as whoever has logged in.
+    /// Runs the kazoo test program with the Kerberos ticket cache `tickets`.
     fn kazoo(&mut self, clock: Clock, tickets: &Path, what: &[&str]) -> Result<()> {
         let address = self.address()?;
         kazoo(&address, &self.kdc, clock, tickets, what)
     }
 
-    /// Apache's client, as somebody with a keytab.
+    /// Runs the Java test program as the user `name`, who logs in with a keytab.
     fn java(&mut self, name: &str, what: &[&str]) -> Result<()> {
         let address = self.address()?;
         java(&address, &self.kdc, name, what)
     }
 
-    /// Waits until the server's log has `part`.
+    /// Waits until the server's log contains `part`.
     fn logged(&mut self, part: &str) -> Result<()> {
         let log = self.ensemble.server(1)?.log_path();
         wait_for("a line of the log", NOTICE_LIMIT, || {
@@ -120,7 +120,7 @@ fn java(address: &str, kdc: &Kdc, name: &str, what: &[&str]) -> Result<()> {
     run(&mut command)
 }
 
-/// Makes a user with the files that clients log in with.
+/// Creates a Kerberos user, with the keytab and the JAAS file that clients log in with.
 fn user(kdc: &Kdc, name: &str, realm: &str) -> Result<()> {
     let text = section("Client", &kdc.principal(name)?, &format!("{name}@{realm}"));
     Ok(fs::write(kdc.file(&format!("{name}.jaas")), text)?)
@@ -142,7 +142,7 @@ fn clients_authenticate_as_ticket_principal_before_and_after_keytab_rotation() -
     setup.kazoo(Clock::Right, &tickets, &["work", &alice, "/kazoo"])?;
     setup.java("bob", &["work", &format!("bob@{REALM}"), "/java"])?;
 
-    // A new key counts at once, and tickets for the old one are as good as the keytab.
+    // Rotate the service key. The server must use the new keytab at once, and reject tickets for the old key.
     let keytab = setup.kdc.file("zookeeper-localhost.keytab");
     setup.kdc.renew(SERVICE, &keytab)?;
     setup.kazoo(Clock::Right, &tickets, &["refused"])?;
@@ -175,7 +175,7 @@ fn expired_ticket_clock_skew_and_foreign_realm_are_rejected_and_logged() -> Resu
     setup.kazoo(Clock::Slow, &good, &["refused"])?;
     setup.logged(&format!("the clock of alice@{REALM} differs by"))?;
 
-    // Another realm has a service of that name, too.
+    // A ticket for a service of the same name in another realm must be rejected.
     const OTHER: &str = "OTHER.ORG";
     let other = Kdc::start(OTHER)?;
     other.principal(SERVICE)?;
@@ -187,7 +187,7 @@ fn expired_ticket_clock_skew_and_foreign_realm_are_rejected_and_logged() -> Resu
     java(&address, &other, "eve", &["refused"])
 }
 
-/// Apache's servers on loopback have the address for a name.
+/// The servers' Kerberos principal. On loopback, Apache uses the IP address as the host name.
 const MEMBER: &str = "zkquorum/127.0.0.1";
 
 #[test]
@@ -213,7 +213,7 @@ fn apache_and_quorate_peers_authenticate_with_kerberos_and_reject_non_members() 
     ensemble.wait_serving()?;
     turns(&mut ensemble, "turn")?;
 
-    // A service of another host stays out, and so does a user; the others go on.
+    // Server 3 must not be able to join with the service principal of another host, or with a user principal.
     for name in ["zkquorum/elsewhere", "eve"] {
         let stranger = kdc.principal(name)?;
         let text = section("QuorumServer", &keytab, &format!("{MEMBER}@{REALM}"))

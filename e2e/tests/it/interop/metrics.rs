@@ -13,7 +13,7 @@ use zk_wire::client::{ReadOp, Request};
 use super::admin::get;
 use super::{LIMIT, write_some};
 
-/// What is not counted here (docs/reference/metrics.md): what Apache has for each learner.
+/// Whether `name` is one of Apache's per-learner metrics, which Quorate does not export (docs/reference/metrics.md).
 fn is_absent(name: &str) -> bool {
     [
         "_learner_handler_qp_size",
@@ -27,7 +27,7 @@ fn is_absent(name: &str) -> bool {
 /// The per-namespace metric sets that are reported from startup.
 const NAMESPACE_SETS: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
 
-/// Adds the names that an answer of `mntr` has, as Prometheus sees them: a summary is one name there.
+/// Adds the metric names in a `mntr` response to `names`, in their Prometheus form: the lines of a summary share one name.
 fn add_mntr_names(answer: &str, names: &mut BTreeSet<String>) {
     const FIRST_LINES: [&str; 4] = [
         "version",
@@ -49,13 +49,13 @@ fn add_mntr_names(answer: &str, names: &mut BTreeSet<String>) {
         let mut summary = parts.filter_map(|part| key.strip_prefix(part));
         let name = summary.find(|name| summaries.contains(name));
         let name = name.unwrap_or(key);
-        // Of a namespace: there, it is the value of a label.
+        // Drop the namespace from the name of a per-namespace metric, because in Prometheus it is a label.
         let set = NAMESPACE_SETS.into_iter().find(|set| name.ends_with(set));
         names.insert(set.unwrap_or(name).to_owned());
     }
 }
 
-/// Adds the names of the samples on a page.
+/// Adds the metric names on a Prometheus page to `names`.
 fn add_page_names(page: &str, names: &mut BTreeSet<String>) {
     for line in page.lines().filter(|line| !line.starts_with('#')) {
         let end = line.find(['{', ' ']).unwrap_or(line.len());
@@ -63,7 +63,7 @@ fn add_page_names(page: &str, names: &mut BTreeSet<String>) {
     }
 }
 
-/// The names that the leader and a follower of an ensemble show, once something was written and synced.
+/// Returns the metric names that the leader and a follower of a new ensemble export after some writes.
 fn shown_by(kind: Kind) -> Result<[BTreeSet<String>; 2]> {
     let settings = Settings {
         extra: vec!["admin.enableServer=true".to_owned()],
@@ -105,7 +105,7 @@ fn leader_and_follower_export_apache_metrics_under_same_names() -> Result<()> {
     Ok(())
 }
 
-/// Nodes of four namespaces; one has a hard quota, and one a soft one.
+/// Creates znodes in four top-level namespaces, of which one has a hard quota and one a soft quota.
 fn plant(client: &mut Client) -> Result<()> {
     const HARD: &str = "/zookeeper/quota/limited";
     const SOFT: &str = "/zookeeper/quota/soft";
@@ -132,7 +132,7 @@ fn plant(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Reads and writes in all of them, some of which fail, and takes one away.
+/// Reads and writes in the test namespaces, including requests that fail, and deletes the namespace `/gone`.
 fn use_all(client: &mut Client) -> Result<()> {
     for path in ["/limited/two", "/limited/three"] {
         let refused = client.create(path, b"", PERSISTENT).is_err();
@@ -165,7 +165,7 @@ fn use_all(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// What a server counts by namespaces, after the same was asked of it.
+/// Runs a fixed workload on a new server of the implementation `kind`, and returns its per-namespace metrics.
 fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
     let settings = Settings {
         extra: vec!["enforceQuota=true".to_owned()],
@@ -178,7 +178,7 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
     plant(&mut client)?;
     use_all(&mut client)?;
     client.close()?;
-    // Ours adds quotas up once a second.
+    // Poll, because Quorate updates its quota metrics only once a second.
     wait_for("the quotas", LIMIT, || {
         let answer = four_letter::ask(address, "mntr").map_err(|e| e.to_string())?;
         let lines = answer.lines().filter_map(|line| line.split_once('\t'));
@@ -197,7 +197,7 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
 fn namespace_and_quota_metrics_match_apache() -> Result<()> {
     let mut theirs = of_namespaces(Kind::Apache)?;
     let ours = of_namespaces(Kind::Quorate)?;
-    // They keep what they counted of a namespace whose node is deleted.
+    // Unlike Quorate, Apache keeps the metrics of a namespace after its znode is deleted.
     let all = theirs.len();
     theirs.retain(|key, _| !key.contains("_gone_"));
     ensure!(all == theirs.len() + 10, "{theirs:?}");
@@ -212,7 +212,7 @@ fn namespace_and_quota_metrics_match_apache() -> Result<()> {
     Ok(())
 }
 
-/// The samples of a leader about its learner `id`: synchronized, transactions and seconds behind.
+/// Returns the leader's metrics for the learner `id`: whether it is in sync, and its lag in transactions and in seconds.
 fn lag_of(admin: SocketAddr, id: u8) -> Result<[f64; 3]> {
     let page = get(admin, "/metrics")?;
     let sample = |what: &str| -> Result<f64> {
@@ -241,7 +241,7 @@ fn leader_reports_replication_lag_of_apache_learners() -> Result<()> {
     let mut ensemble = Ensemble::placed(&kinds, &settings, |server| {
         server.observer = server.id == OBSERVER;
     })?;
-    // Of two servers with equal histories the higher id leads.
+    // Start servers 2 and 3 first, so that server 3 leads: with equal histories, the higher id wins.
     for id in [2, 3] {
         ensemble.server(id)?.start()?;
     }

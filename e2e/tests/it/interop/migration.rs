@@ -11,7 +11,7 @@ use quorate_testkit::peers::{Client, Ensemble, Kind, Server, Settings, admin, wa
 
 use super::LIMIT;
 
-/// New servers for the first `count` of the old ones.
+/// Starts Quorate servers that are configured to take over from the first `count` servers of `old`.
 fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
     let mut new = Ensemble::configured(&vec![Kind::Quorate; count], &Settings::default())?;
     let lines = |ensemble: &Ensemble, key: &str| -> Vec<String> {
@@ -32,7 +32,7 @@ fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
     Ok(new)
 }
 
-/// Asks until the answer has `part`: a server may be without a leader for a moment.
+/// Repeats a migration request until the response contains `part`, because the server may briefly have no leader.
 fn ask(server: &Server, query: &str, part: &str) -> Result<()> {
     wait_for(query, START_LIMIT, || {
         let answer = admin::migrate(server.admin_address(), query).map_err(|e| e.to_string())?;
@@ -96,7 +96,7 @@ fn voters_migrate_from_apache_to_quorate_and_back_without_losing_sessions_or_wri
     ensure!(client.get("/held", false)?.1.ephemeral_owner == client.session_id().0);
     client.close()?;
 
-    // The votes are on the disks.
+    // Restart all new servers, to check that they have persisted their right to vote.
     new.servers.iter_mut().try_for_each(Server::kill)?;
     new.start_all()?;
     new.wait_serving()?;
@@ -107,7 +107,7 @@ fn voters_migrate_from_apache_to_quorate_and_back_without_losing_sessions_or_wri
 #[test]
 fn new_server_is_refused_vote_if_old_ensemble_has_unlisted_voter() -> Result<()> {
     let mut old = Ensemble::configured(&[Kind::Quorate; 4], &Settings::default())?;
-    // The new servers find only a leader that they know.
+    // Start only servers 1 to 3, because the new servers can only find a leader that is in their list.
     for id in 1..=3 {
         old.server(id)?.start()?;
     }

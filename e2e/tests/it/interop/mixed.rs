@@ -25,7 +25,7 @@ fn start_with_leader_3(kinds: &[Kind], settings: &Settings) -> Result<Ensemble> 
     Ok(ensemble)
 }
 
-/// Writes through every server before and after the leader, which is of the kind `leads`, is killed.
+/// Writes through every server before and after the leader is killed. The first leader must be of the implementation `leads`.
 fn mixed(kinds: &[Kind], leads: Kind) -> Result<()> {
     let mut ensemble = start_with_leader_3(kinds, &Settings::default())?;
     let leader = ensemble.leader()?;
@@ -36,7 +36,7 @@ fn mixed(kinds: &[Kind], leads: Kind) -> Result<()> {
     }
     equal_trees(&ensemble)?;
 
-    // The leader dies; the others go on, and it catches up when it is back.
+    // Kill the leader. The others must keep accepting writes, and the old leader must catch up after its restart.
     ensemble.server(leader)?.kill()?;
     let next = ensemble.leader()?;
     let address = ensemble.server(next)?.client_address();
@@ -64,7 +64,8 @@ fn quorate_follows_apache_leaders() -> Result<()> {
     mixed(&[Kind::Quorate, Kind::Apache, Kind::Apache], Kind::Apache)
 }
 
-/// The leader counts the frozen follower for `syncLimit`, so the restarted one votes long before the leader's election.
+/// The leader counts the frozen follower in its quorum until `syncLimit` expires, so the restarted follower sends its
+/// votes long before the leader joins the election.
 #[test]
 fn restarted_apache_follower_gets_a_leader_while_the_other_is_frozen() -> Result<()> {
     let settings = Settings {
@@ -83,11 +84,12 @@ fn restarted_apache_follower_gets_a_leader_while_the_other_is_frozen() -> Result
     ensemble.server(2)?.kill()
 }
 
-/// Servers with two addresses each, one of Apache's among them as leader and then as follower.
+/// Each server has two addresses. The Apache server is first the leader, and then a follower.
 #[test]
 fn multi_address_apache_and_quorate_servers_replicate_across_leader_change() -> Result<()> {
     let settings = Settings {
-        // Apache reads server lines by the property, and chooses the election protocol by the line.
+        // Apache needs both: the system property to parse the server lines, and the `zoo.cfg` line to
+        // choose the election protocol.
         extra: vec!["multiAddress.enabled=true".into()],
         properties: vec!["zookeeper.multiAddress.enabled=true".into()],
         ..Settings::default()
@@ -121,8 +123,8 @@ fn multi_address_apache_and_quorate_servers_replicate_across_leader_change() -> 
     Ok(())
 }
 
-/// Kills, restarts and partitions of real networks, with each kind leading; it takes the rights of
-/// root. All mixes and the whole scenario: `quorate-e2e mixed`.
+/// Kills, restarts and partitions servers, with each implementation as the leader. Requires root. `quorate-e2e mixed`
+/// runs the full schedule on all mixes.
 #[test]
 fn mixed_ensembles_lose_no_acknowledged_write() -> Result<()> {
     mixed::run(

@@ -11,7 +11,8 @@ use super::{equal_trees, write_some};
 /// Number of voters. The remaining servers are observers.
 const VOTERS: u8 = 3;
 
-/// Waits until the leader has `followers`, and one of the given numbers of observers. The others follow a master.
+/// Waits until the leader has `followers` synced followers, and a number of synced observers that is in `observers`.
+/// The other observers sync from a follower. Returns the leader's id.
 fn wait_learners(ensemble: &mut Ensemble, followers: u32, observers: &[u32]) -> Result<u8> {
     let leader = ensemble.leader()?;
     let address = ensemble.server(leader)?.client_address();
@@ -25,8 +26,8 @@ fn wait_learners(ensemble: &mut Ensemble, followers: u32, observers: &[u32]) -> 
     Ok(leader)
 }
 
-/// Writes through an observer that may not have noticed yet that its master is gone: then the
-/// connection ends, and the next attempt writes elsewhere.
+/// Writes through an observer, with retries, because it may not have noticed yet that its observer
+/// master is down. Each attempt uses a new path.
 fn write_again(address: SocketAddr, root: &str) -> Result<()> {
     let mut attempt = 0;
     wait_for("writes through an observer", START_LIMIT, || {
@@ -42,18 +43,18 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
         ..Settings::default()
     };
     let mut ensemble = Ensemble::placed(kinds, &settings, |server| {
-        // One port number for all, so that each needs an address of its own.
+        // All servers share one `observerMasterPort`, so each needs its own IP address.
         server.move_to(Ipv4Addr::new(127, 0, 0, server.id));
         server.observer = server.id > VOTERS;
     })?;
-    // Of two servers with equal histories the higher id leads.
+    // Start two voters first, so that the last voter leads: with equal histories, the higher id wins.
     for id in [1, VOTERS] {
         ensemble.server(id)?.start()?;
     }
     ensemble.leader()?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    // Apache's masters cannot confirm a session lease, so our observer leaves them for the leader.
+    // Apache's observer masters cannot confirm a session lease, so the Quorate observer connects to a Quorate leader instead.
     let at_leader = u32::from(leads == Kind::Quorate);
     let leader = wait_learners(&mut ensemble, 2, &[at_leader])?;
     let kind = ensemble.server(leader)?.kind;
@@ -63,7 +64,7 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
     }
     equal_trees(&ensemble)?;
 
-    // Each master goes once; its observers find another one and miss nothing.
+    // Kill each observer master in turn. Its observers must switch to another server and miss no write.
     for master in (1..=VOTERS).filter(|id| *id != leader) {
         ensemble.server(master)?.kill()?;
         for id in ensemble.ids().into_iter().filter(|id| *id > VOTERS) {
@@ -77,9 +78,9 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
             "another leads"
         );
     }
-    // And so does the leader, with which every master loses its role.
+    // Kill the leader too, which ends the role of every observer master.
     ensemble.server(leader)?.kill()?;
-    // Our observer goes to the leader if the only master does not serve yet, or is Apache's.
+    // The Quorate observer connects to the leader if the only observer master does not serve yet, or is an Apache server.
     let next = wait_learners(&mut ensemble, 1, &[0, 1])?;
     let server = ensemble.servers.last().context("no server")?;
     write_again(server.client_address(), "/last")?;

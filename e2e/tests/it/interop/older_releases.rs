@@ -40,7 +40,7 @@ struct Replacement<'a> {
     client_jars: PathBuf,
     /// The JVM option that names the JAAS file.
     login: String,
-    /// Number of the next znode of [`Self::check_newer_operations`].
+    /// Counter for unique znode names in [`Self::check_newer_operations`].
     next: u32,
 }
 
@@ -56,7 +56,7 @@ fn create(path: &str, op: CreateOp) -> (CreateRequest, CreateOp) {
 }
 
 impl Replacement<'_> {
-    /// Runs a command of the release's zkCli with a login.
+    /// Runs a command in the older release's zkCli, with a SASL login.
     fn zkcli(&self, address: SocketAddr, words: &[&str]) -> Result<String> {
         let mut java = Command::new("java");
         java.args(apache::TEST_OPTIONS)
@@ -89,7 +89,8 @@ impl Replacement<'_> {
         Ok(())
     }
 
-    /// Stops a server, and starts one of `kind` on its directory, or on an empty one that needs the leader's snapshot.
+    /// Stops a server, and starts the implementation `kind` on its directory. With `empties`, the directory is wiped
+    /// first, so that the server needs the leader's snapshot.
     fn restart(&mut self, id: u8, kind: Kind, empties: bool) -> Result<()> {
         let server = self.lab.server(id)?;
         if kind == Kind::Quorate && server.kind == Kind::Apache {
@@ -108,7 +109,7 @@ impl Replacement<'_> {
         self.lab.wait_writes(BETWEEN)
     }
 
-    /// Restarts leaders until one of `kind` is elected, and returns its id.
+    /// Restarts leaders until a server of the implementation `kind` is elected, and returns its id.
     fn elect(&mut self, kind: Kind) -> Result<u8> {
         for _ in 0..20 {
             let id = self.lab.ensemble.leader()?;
@@ -120,7 +121,8 @@ impl Replacement<'_> {
         bail!("no server of {} is elected", kind.name())
     }
 
-    /// Sends the operations of later releases through each server that can forward them, and checks all copies.
+    /// Sends operations that ZooKeeper 3.4 lacks through each server that can forward them, and checks
+    /// that every server has the results.
     fn check_newer_operations(&mut self) -> Result<()> {
         let servers = &self.lab.ensemble.servers;
         let has_3_4 = self.is_3_4 && servers.iter().any(|server| server.kind == Kind::Apache);
@@ -193,7 +195,7 @@ impl Replacement<'_> {
             self.restart(id, Kind::Apache, false)?;
         }
         self.check_login(3)?;
-        // The final comparison reads the trees without a login.
+        // Delete the protected znode, because the final comparison reads the trees without a login.
         Ok(Client::connect(first, LIMIT)?.delete("/private")?)
     }
 }

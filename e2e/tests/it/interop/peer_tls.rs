@@ -66,7 +66,7 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
     ensemble.wait_serving()?;
     turns(&mut ensemble, "tls")?;
 
-    // Who does not speak it is not heard.
+    // A plaintext connection to the election port must get no response.
     let port = ensemble.server(2)?.ports.election;
     let mut plain = TcpStream::connect(("127.0.0.1", port))?;
     plain.set_read_timeout(Some(NOTICE_LIMIT))?;
@@ -77,7 +77,7 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
         "a plain connection is answered: {heard:?}"
     );
 
-    // New keys are taken without a restart, and everyone still knows everyone.
+    // Renewed certificates must be loaded without a restart, and the servers must still accept each other.
     keys.renew("renewed")?;
     let log = ensemble.server(2)?.log_path();
     wait_for("renewed certificates", NOTICE_LIMIT, || {
@@ -89,8 +89,8 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
     turns(&mut ensemble, "renewed")
 }
 
-/// Takes each of the `steps` on all servers in turn, beginning with server `first`. Without an Apache server, each one
-/// leads before its restart if `as_leader` is set, and otherwise follows.
+/// Applies each settings change in `steps` with a rolling restart that begins with server `first`. Without an Apache
+/// server, each server is made the leader before its restart if `as_leader` is set, and otherwise a follower.
 fn roll_out(kinds: [Kind; 3], steps: &[Settings], first: u8, as_leader: bool) -> Result<()> {
     let mut ensemble = Ensemble::configured(&kinds, &Settings::default())?;
     ensemble.start_all()?;
@@ -118,7 +118,8 @@ fn roll_out(kinds: [Kind; 3], steps: &[Settings], first: u8, as_leader: bool) ->
     equal_trees(&ensemble).map(drop)
 }
 
-/// Takes the `steps` with each id first and in each role, and with an Apache server under each id.
+/// Rolls out `steps` in every order: starting with each server, restarting leaders or followers, and
+/// with an Apache server at each id.
 fn roll_out_in_every_order(steps: &[Settings]) -> Result<()> {
     for first in 1..=3 {
         let kinds = [Kind::Quorate; 3];
@@ -179,10 +180,10 @@ QuorumLearner {
 };
 ";
 
-/// In the order in which Apache's guide turns them on.
+/// The `quorum.auth.*` keys, in the order in which Apache's guide enables them.
 const SASL_KEYS: [&str; 3] = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"];
 
-/// Returns the settings with the first `keys` of [`SASL_KEYS`], and writes their logins to `directory`.
+/// Returns settings that enable the first `keys` of [`SASL_KEYS`], and writes their JAAS file to `directory`.
 fn sasl_settings(directory: &Path, keys: usize) -> Result<Settings> {
     let jaas = directory.join("jaas.conf");
     fs::write(&jaas, JAAS)?;
@@ -191,7 +192,7 @@ fn sasl_settings(directory: &Path, keys: usize) -> Result<Settings> {
         extra: SASL_KEYS.iter().take(keys).map(line).collect(),
         properties: vec![
             format!("java.security.auth.login.config={}", jaas.display()),
-            // With it, the Java machine of Apache's server refuses DIGEST-MD5.
+            // In FIPS mode, Apache's server refuses DIGEST-MD5.
             "zookeeper.fips-mode=false".to_owned(),
         ],
         ..Settings::default()
@@ -207,7 +208,7 @@ fn apache_and_quorate_peers_authenticate_with_digest_md5_and_reject_bad_login() 
     ensemble.wait_serving()?;
     turns(&mut ensemble, "sasl")?;
 
-    // One who knows another password stays out; the others go on.
+    // A server with a wrong password must not be able to join, and the others must keep serving.
     ensemble.server(3)?.terminate()?;
     let other = directory.path().join("other.conf");
     fs::write(&other, JAAS.replace("member's secret", "a guess"))?;

@@ -31,7 +31,7 @@ fn line(server: &Server) -> String {
     format!("{};127.0.0.1:{}", server.member_line(), server.ports.client)
 }
 
-/// Servers of which the first three know each other, and each later one itself and those three.
+/// Configures the first three servers as an ensemble. Each further server lists those three and itself.
 fn configured(kinds: &[Kind]) -> Result<Ensemble> {
     let ensemble = Ensemble::configured(kinds, &settings())?;
     for (at, server) in ensemble.servers.iter().enumerate() {
@@ -43,7 +43,7 @@ fn configured(kinds: &[Kind]) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// Asks server `at` for a change and returns the new config.
+/// Sends an incremental `reconfig` to server `at`, and returns the new config.
 fn reconfig(
     ensemble: &mut Ensemble,
     at: u8,
@@ -63,7 +63,7 @@ fn reconfig(
     Ok(String::from_utf8(text.to_vec())?)
 }
 
-/// The config node as server `id` has it.
+/// Reads `/zookeeper/config` from server `id`.
 fn config(ensemble: &mut Ensemble, id: u8) -> Result<String> {
     let address = ensemble.server(id)?.client_address();
     let mut client = Client::connect(address, LIMIT)?;
@@ -72,7 +72,7 @@ fn config(ensemble: &mut Ensemble, id: u8) -> Result<String> {
     Ok(String::from_utf8(data.unwrap_or_default().to_vec())?)
 }
 
-/// Waits until each of these servers is in one of its modes.
+/// Waits until each listed server reports one of the modes that are listed with it, such as `follower`.
 fn wait_modes(ensemble: &mut Ensemble, wanted: &[(u8, &[&str])]) -> Result<()> {
     for (id, modes) in wanted {
         let address = ensemble.server(*id)?.client_address();
@@ -85,8 +85,8 @@ fn wait_modes(ensemble: &mut Ensemble, wanted: &[(u8, &[&str])]) -> Result<()> {
     Ok(())
 }
 
-/// A server of the other kind joins three, gets a vote, loses it and gets it back; then the leader
-/// goes. In the end all have the same tree and the same members.
+/// A server of the implementation `fourth` joins three others, becomes a voter, an observer and a voter again, and then
+/// the leader is removed. In the end, all servers must have the same tree and membership.
 fn joins_and_outlives_the_leader(three: Kind, fourth: Kind) -> Result<()> {
     let mut ensemble = configured(&[three, three, three, fourth])?;
     for id in 1..=3 {
@@ -119,7 +119,7 @@ fn joins_and_outlives_the_leader(three: Kind, fourth: Kind) -> Result<()> {
     reconfig(&mut ensemble, leader, Some(voter), None)?;
     wait_modes(&mut ensemble, &[(4, &["follower"])])?;
 
-    // Apache's leader may close the connection before its answer; what follows tells.
+    // An Apache leader that removes itself may close the connection before it replies. The checks below verify the change.
     if let Err(e) = reconfig(&mut ensemble, leader, None, Some(&leader.to_string())) {
         println!("the leader left without an answer: {e}");
     }
@@ -135,7 +135,7 @@ fn joins_and_outlives_the_leader(three: Kind, fourth: Kind) -> Result<()> {
     }
     equal_trees(&ensemble)?;
 
-    // What is left goes on without the one that was removed, and from its files.
+    // The remaining members must restart from their config files, and serve without the removed server.
     ensemble.server(leader)?.kill()?;
     for id in (1..=4).filter(|id| *id != leader) {
         ensemble.server(id)?.kill()?;
@@ -169,7 +169,7 @@ fn kazoo_zkcli_and_quorate_cli_change_membership_through_reconfig() -> Result<()
     };
     let mut ensemble = Ensemble::start(Kind::Quorate, 3, &settings)?;
     let address = ensemble.server(1)?.client_address();
-    // A member that is not there yet, as an observer: it changes no quorum.
+    // Add an observer that does not exist, which does not affect the quorum.
     let joining = "server.9=127.0.0.1:11:12:observer;127.0.0.1:13";
     let mut kazoo = programs::kazoo_reconfig()?;
     kazoo.args([&address.to_string(), joining, "9"]);
@@ -218,7 +218,7 @@ fn quorate_server_joins_apache_ensemble_and_survives_leader_loss() -> Result<()>
     joins_and_outlives_the_leader(Kind::Apache, Kind::Quorate)
 }
 
-/// The whole matrix: `quorate-e2e reconfig-matrix`.
+/// A short form of the reconfiguration matrix. `quorate-e2e reconfig-matrix` runs all of it.
 #[test]
 fn ensemble_grows_from_one_to_five_and_shrinks_back_despite_leader_losses() -> Result<()> {
     for (mix, losses) in [("qqqqq", 1), ("aqaqa", 0)] {

@@ -27,7 +27,7 @@ fn settings(extra: &[&str], properties: &[&str]) -> Settings {
     }
 }
 
-/// Tells the scenario with servers of both kinds.
+/// Runs a scenario on Apache and on Quorate, checks that the recorded results are equal, and returns them.
 fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Scenario>) -> Result<Scenario> {
     let mut scenarios = Vec::new();
     for kind in [Kind::Apache, Kind::Quorate] {
@@ -45,7 +45,7 @@ fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Scenario>) -> Res
     Ok(ours)
 }
 
-/// A follower, another one, and the leader.
+/// The names and client addresses of the two followers and the leader.
 fn places(ensemble: &Ensemble) -> Result<[(&'static str, SocketAddr); 3]> {
     let leader = usize::from(ensemble.leader()?) - 1;
     let addresses = ensemble.addresses();
@@ -78,7 +78,7 @@ fn multi(nodes: &[(&str, i32)]) -> Vec<MultiOp> {
     nodes.iter().map(op).collect()
 }
 
-/// How something ended, without what differs from run to run.
+/// Describes the outcome of a request, without details that differ between runs.
 fn ended<T>(outcome: &Result<T, Failure>) -> String {
     match outcome {
         Ok(_) => "done".into(),
@@ -97,7 +97,7 @@ fn resumed(address: SocketAddr, session: &ConnectResponse) -> String {
     ended(&Client::resume(address, LIMIT, session))
 }
 
-/// Transactions between two writes of a client of `witness`, and what `between` does meanwhile.
+/// Counts the transactions that `between` causes, from the zxids of a write by `witness` before it and after it.
 fn cost(witness: &mut Client, mut between: impl FnMut() -> Result<()>) -> Result<i64> {
     witness.set("/", b"before")?;
     let before = counter(witness);
@@ -220,7 +220,7 @@ fn moved_scenario(ensemble: &mut Ensemble) -> Result<Scenario> {
             ));
             if close {
                 scenario.push(format!("old closes {}", ended(&old.close())));
-                // The other server learns of the end a moment later.
+                // Poll, because the other server learns a moment later that the session is closed.
                 let asked = Instant::now();
                 while new.get("/", false).is_ok() {
                     ensure!(asked.elapsed() < LIMIT, "a closed session reads on");

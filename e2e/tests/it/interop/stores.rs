@@ -24,7 +24,7 @@ pub(super) fn keytool(directory: &Path, words: &str) -> Result<()> {
     shell::run(command.args(["-noprompt"])).map(drop)
 }
 
-/// Puts key and certificate, which are PEM, into `name.p12` and `name.jks`.
+/// Converts a PEM key and certificate into the key stores `{name}.p12` and `{name}.jks`.
 fn own(directory: &Path, name: &str, signed: &str) -> Result<()> {
     fs::write(directory.join("own.pem"), signed)?;
     let mut export = Command::new("openssl");
@@ -45,7 +45,7 @@ fn own(directory: &Path, name: &str, signed: &str) -> Result<()> {
     Ok(())
 }
 
-/// Puts an authority into `trusted.p12` and `trusted.jks`.
+/// Creates the trust stores `trusted.p12` and `trusted.jks` with a CA's certificate.
 fn trusted(directory: &Path, authority: &Authority) -> Result<()> {
     fs::write(directory.join("ca.pem"), &authority.pem)?;
     for (ending, kind) in [("p12", "PKCS12"), ("jks", "JKS")] {
@@ -120,13 +120,13 @@ fn apache_and_quorate_form_tls_ensemble_with_java_key_stores() -> Result<()> {
         let next = ensemble.leader()?;
         write_some(ensemble.server(next)?.client_address(), &format!("/{turn}"))?;
         if turn == 0 {
-            // A renewed store is taken by those who run, and the one who starts finds it.
+            // Renew the key store. The running servers must reload it, and the killed server reads it when it restarts.
             own(at, "server", &authority.key_store("renewed", 2090))?;
         }
         ensemble.start_all()?;
         ensemble.wait_serving()?;
     }
-    // One of ours ran on all the while.
+    // At least one Quorate server was running during the renewal, and must have logged the reload.
     let logs = logs.into_iter().collect::<Result<Vec<_>>>()?;
     wait_for("renewed certificates", NOTICE_LIMIT, || {
         let renewed = "certificates renewed; this server uses \"CN=renewed";

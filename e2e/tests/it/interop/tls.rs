@@ -57,7 +57,8 @@ impl Setup {
         self.directory.path().join(name)
     }
 
-    /// Lets `program` do `what`, with the client files `own`.
+    /// Builds the command for a TLS client program. `own` is its key store file, or `-` for none, and
+    /// `what` is the action to run.
     fn command(&self, program: Command, address: &str, own: &str, what: &[&str]) -> Command {
         let mut program = program;
         program.arg(address).arg(self.file("authorities.pem"));
@@ -70,7 +71,7 @@ impl Setup {
         program
     }
 
-    /// Waits until the server's log has `part`, `times` times.
+    /// Waits until at least `times` lines of the server's log contain `part`.
     fn logged(&mut self, part: &str, times: usize) -> Result<()> {
         let log = self.ensemble.server(1)?.log_path();
         wait_for("a line of the log", NOTICE_LIMIT, || {
@@ -101,7 +102,7 @@ fn check(output: &Output) -> Result<()> {
     Ok(())
 }
 
-/// Puts a file in place as careful people do: whole, or not at all.
+/// Replaces a file atomically, by writing a temporary file and renaming it.
 fn replace(path: &Path, text: &str) -> Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, text)?;
@@ -163,7 +164,7 @@ fn bad_certificates_are_refused_and_the_log_says_why() -> Result<()> {
         ),
     ] {
         for (_, program) in programs::tls_commands()? {
-            // What many refused connections say is summed up by each process.
+            // Restart the server first, because it aggregates the log messages of repeated rejections.
             setup.ensemble.server(1)?.terminate()?;
             setup.ensemble.start_all()?;
             setup.ensemble.wait_serving()?;
@@ -176,7 +177,7 @@ fn bad_certificates_are_refused_and_the_log_says_why() -> Result<()> {
     Ok(())
 }
 
-/// Something that writes until its input is closed.
+/// A client program that keeps writing until its standard input is closed.
 struct Load {
     child: Child,
     output: BufReader<std::process::ChildStdout>,
@@ -195,7 +196,7 @@ impl Load {
         Ok(Self { child, output })
     }
 
-    /// Ends it; gives how often it wrote.
+    /// Stops the client program, and returns its number of writes.
     fn finish(mut self) -> Result<u64> {
         drop(self.child.stdin.take());
         let mut text = String::new();
@@ -234,7 +235,7 @@ fn certificates_and_authorities_are_renewed_while_clients_write() -> Result<()> 
     setup.logged("CN=server again", 1)?;
     replace(&trusted, &second.pem)?;
     setup.logged("TLS: certificates renewed", 3)?;
-    // Everybody new needs the new authority; nobody who is there noticed anything.
+    // New connections now need a certificate from the new CA. The existing connections must be unaffected.
     fs::write(setup.file("bob.pem"), second.key_store("bob", 2090))?;
     replace(&setup.file("authorities.pem"), &second.pem)?;
     for (name, program) in programs::tls_commands()? {

@@ -1,5 +1,5 @@
-//! Tests that data directories move between this version, each release and Apache, under load.
-//! No write may be lost, and no server may report damage, refuse a leader, or need a person.
+//! Tests that data directories move between this version, each release and Apache, under load. No write may be lost,
+//! and no server may report damage, refuse a leader, or need manual intervention.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ fn under_load(
     servers: usize,
     scenario: impl FnOnce(&mut Lab) -> Result<()>,
 ) -> Result<()> {
-    // Each start also purges old files, among them those of the other version.
+    // With autopurge on, each start also purges old files, including those that the other version wrote.
     let extra = [
         "snapCount=100",
         "preAllocSize=64",
@@ -83,7 +83,7 @@ fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version<'_>) -> Resul
         .with_context(|| format!("servers {ids:?} as {version:?} after {stop:?}"))
 }
 
-/// Moves directories to `other` and back: a follower's, whose epoch stays the same, then the leader's, then all.
+/// Switches servers to the version `other` and back: first a follower, whose epoch stays the same, then the leader, then all.
 fn round_trips(other: Version<'_>, servers: usize) -> Result<()> {
     under_load(Version::Current, servers, |lab| {
         for stop in [Stop::Clean, Stop::Kill] {

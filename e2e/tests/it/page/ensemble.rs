@@ -37,7 +37,7 @@ fn start() -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// The leader is marked, and so is nobody else.
+/// Checks that the page marks server `id`, and no other server, as the leader.
 fn shows_leader(browser: &Browser, id: u8) -> Result<()> {
     browser.wait_text("#facts", &format!("server {id}"), SOON)?;
     browser.wait_text(".member.leads", &format!("Server {id}"), SOON)?;
@@ -112,7 +112,7 @@ fn page_shows_current_leader_through_leader_changes_and_quorum_loss() -> Result<
     shows_leader(&browser, next)?;
     browser.shows("#election-table", "leader lost")?;
 
-    // The last but one goes, too: nobody leads.
+    // Kill a second server, so that the quorum is lost.
     let last = leader;
     ensemble.server(last)?.kill()?;
     browser.shows("#notice", "There is no leader")?;
@@ -141,7 +141,7 @@ fn leader_page_lists_busiest_clients_and_fits_every_screen_width() -> Result<()>
     let table = browser.shows("#client-table", "10 of")?;
     let first = browser.text("#client-table tbody tr")?;
     ensure!(first.contains("GETD"), "the busiest is first: {table}");
-    // With a threshold of 0 ms each flush counts as a slow one.
+    // With a threshold of 0 ms, every fsync is listed as slow.
     browser.shows("#fsync-table", "The last slow flushes")?;
     browser.shows("#limit-table", "globalOutstandingLimit")?;
     for width in [360, 400, 768, 1280] {
@@ -153,7 +153,7 @@ fn leader_page_lists_busiest_clients_and_fits_every_screen_width() -> Result<()>
     check_quiet(&browser)
 }
 
-/// What is written can be read: a contrast of 4.5 at least (WCAG 2 AA).
+/// Checks that all visible text has a contrast ratio of at least 4.5 (WCAG 2 AA).
 fn check_contrast(browser: &Browser) -> Result<()> {
     let script = "const light = (c) => { const [r, g, b] = c.map((v) => v / 255)
                     .map((v) => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4);

@@ -22,7 +22,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
         "/commands/icfg",
         "/commands/watches",
     ] {
-        // The ACL of the root lets anyone do everything, which makes nobody a user.
+        // The root's open ACL grants access to everyone, but that must not count as a login.
         for (who, expected) in [
             (None, 401),
             (Some("digest me:invented"), 403),
@@ -103,10 +103,10 @@ fn page_routes_send_security_headers_and_znode_reads_need_login() -> Result<()> 
         }
         ensure!(!answer.to_lowercase().contains("set-cookie"), "{answer}");
     }
-    // As Apache for whoever is no browser.
+    // As on Apache, a client that is not a browser is redirected.
     ensure!(get(admin, "/", None)?.0 == 303);
     ensure!(get(admin, "/ui/../../etc/passwd", None)?.0 == 404);
-    // Without a login the overview is open, as the commands are, and the tree is not.
+    // Without a login, the overview is public like the admin commands, but the znodes are not.
     ensure!(get(admin, "/v1/overview", None)?.0 == 200);
     ensure!(get(admin, "/v1/znodes?path=/", None)?.0 == 401);
     ensure!(get(admin, "/v1/znodes?path=/", Some("ip x"))?.0 == 401);

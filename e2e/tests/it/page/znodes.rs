@@ -17,7 +17,7 @@ use super::{alone_with, check_quiet, check_width, log_in, open};
 const HOSTILE_NAME: &str = "<img src=x onerror=document.title='hacked'>";
 const HOSTILE_DATA: &str = "<script>document.title='hacked'</script>";
 
-/// The digest identity of `super:pw`, the only one that these tests have.
+/// The digest ACL id of `super:pw`.
 const ONE: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
 fn create_for(client: &mut Client, path: &str, data: &[u8], id: Id) -> Result<()> {
@@ -41,7 +41,7 @@ fn show(browser: &Browser, path: &str) -> Result<()> {
     browser.click("#go button")
 }
 
-/// Znodes of every kind that is hard to show.
+/// Creates znodes that are hard to display: with HTML, binary data, many children, or restrictive ACLs.
 fn fill(client: &mut Client) -> Result<()> {
     let hostile = format!("/{HOSTILE_NAME}");
     client.create(&hostile, HOSTILE_DATA.as_bytes(), PERSISTENT)?;

@@ -29,7 +29,7 @@ impl Realm {
         Ok(Self { kdc, programs })
     }
 
-    /// Lets a test runner find it.
+    /// Sets the environment variables through which kazoo's tests find the Kerberos realm.
     pub(super) fn show(&self, command: &mut Command) {
         command
             .env("KRB5_TEST_ENV", self.kdc.directory())

@@ -1,10 +1,10 @@
 //! Builds a snapshot with a child counter near overflow, because a test cannot create 2^31 znodes. The format is that
 //! of Apache's `FileSnap` and `DataTree`.
 
-/// A snapshot with the nodes that are always there, and `/o`, which claims to have had `counter` children.
+/// Builds a snapshot with the built-in znodes, and a znode `/o` whose count of created children is `counter`.
 pub(super) fn with_counter(counter: i32) -> Vec<u8> {
     let mut out = b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff".to_vec();
-    // No sessions, no ACLs.
+    // The counts of sessions and of ACLs, both zero.
     out.extend_from_slice(&[0; 8]);
     let nodes = [
         ("", 2),
@@ -16,7 +16,7 @@ pub(super) fn with_counter(counter: i32) -> Vec<u8> {
     for (path, creations) in nodes {
         put(&mut out, path.as_bytes());
         put(&mut out, b"");
-        // Everybody may do everything.
+        // The ACL reference -1 means the open ACL.
         out.extend_from_slice(&(-1i64).to_be_bytes());
         // czxid, mzxid, ctime, mtime, version.
         out.extend_from_slice(&[0; 36]);

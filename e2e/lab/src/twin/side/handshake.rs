@@ -9,7 +9,7 @@ use super::super::transcript::{Transcript, TranscriptEntry};
 use super::{ANSWER_LIMIT, BARRIER, GREETING_LENGTHS, SavedSession, Side};
 
 impl Side {
-    /// The connect request with its length.
+    /// Encodes a connect request as a length-prefixed frame.
     pub(super) fn greeting(&self, hello: &ConnectParams) -> Vec<u8> {
         let zeros = |length: usize| vec![0; length];
         let kept = |slot: &u8| {
@@ -96,7 +96,7 @@ impl Side {
     }
 }
 
-/// Takes a connect response apart; also the session, when there is one.
+/// Decodes a connect response. Also returns the session id and password, if a session was established.
 fn greeting(frame: &[u8], known: &mut Normalizer) -> (TranscriptEntry, Option<(i64, Vec<u8>)>) {
     if !GREETING_LENGTHS.contains(&frame.len()) {
         return (

@@ -21,7 +21,7 @@ impl Value {
         matches!(self, Self::Bare(bare) if bare == word)
     }
 
-    /// `None` for `null`.
+    /// Returns `None` if the value is the bare word `null`.
     pub(super) fn nullable(self) -> Option<Self> {
         (!self.is("null")).then_some(self)
     }
@@ -89,7 +89,7 @@ impl Arguments {
         Some(self.0.remove(at).1)
     }
 
-    /// The next value without a name.
+    /// Removes and returns the next positional argument. `what` names it in the error if it is missing.
     pub(super) fn positional(&mut self, what: &str) -> Result<Value> {
         let value = self.take(|name, _| name.is_none());
         value.with_context(|| format!("the {what} is missing"))
@@ -107,20 +107,20 @@ impl Arguments {
         self.named(name).map(Value::text).transpose()
     }
 
-    /// Whether this word stands alone.
+    /// Removes the positional argument `word`, and returns whether it was present.
     pub(super) fn flag(&mut self, word: &str) -> bool {
         let found = self.take(|name, value| name.is_none() && value.is(word));
         found.is_some()
     }
 
-    /// Fails for an argument that was not taken.
+    /// Fails if any argument has not been consumed.
     pub(super) fn finish(self) -> Result<()> {
         ensure!(self.0.is_empty(), "unexpected arguments: {:?}", self.0);
         Ok(())
     }
 }
 
-/// Takes a value from the start of `rest`.
+/// Parses one value from the start of `rest`, and advances `rest` past it.
 fn value(rest: &mut &str) -> Result<Value> {
     if let Some(inside) = rest.strip_prefix('"') {
         *rest = inside;
@@ -146,7 +146,7 @@ fn value(rest: &mut &str) -> Result<Value> {
     Ok(Value::Bare(bare.to_owned()))
 }
 
-/// Takes what stands before the closing quote, and that quote.
+/// Parses a quoted string whose opening quote is already consumed, and advances `rest` past the closing quote.
 fn quoted(rest: &mut &str) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
@@ -164,7 +164,7 @@ fn quoted(rest: &mut &str) -> Result<Vec<u8>> {
     }
 }
 
-/// Adds the escape at the start of `text`, and returns what follows it.
+/// Decodes the escape sequence at the start of `text` into `bytes`, and returns the remaining text.
 fn escape<'a>(text: &'a str, bytes: &mut Vec<u8>) -> Option<&'a str> {
     if let Some(behind) = text.strip_prefix("\\u{") {
         let (digits, behind) = behind.split_once('}')?;
@@ -186,7 +186,7 @@ fn escape<'a>(text: &'a str, bytes: &mut Vec<u8>) -> Option<&'a str> {
     text.get(len..)
 }
 
-/// The value that has these bytes.
+/// Formats bytes as an argument value: a bare word, a run such as `x*20`, or a quoted string.
 pub(super) fn print(bytes: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"@/_.:-".contains(byte);
     let text = bytes.escape_ascii().to_string();
@@ -201,7 +201,7 @@ pub(super) fn print(bytes: &[u8]) -> String {
     }
 }
 
-/// The same in hex, for bytes that are no text.
+/// Formats binary data as a hexadecimal argument value.
 pub(super) fn print_hex(bytes: &[u8]) -> String {
     let word = |word: &[u8]| {
         word.iter().fold(String::new(), |mut digits, byte| {

@@ -27,7 +27,7 @@ static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     let watch = "path watch";
     #[rustfmt::skip]
     let all = [
-        // Without a body, for `op=`.
+        // A generic request without a body, whose operation code is given with `op=`.
         ("request", "", ops::unknown(0)),
         ("create", create, ops::create("", b"", OPEN, 0)),
         ("create2", create, ops::create2("", b"", OPEN, 0)),
@@ -68,14 +68,14 @@ static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     all.map(operation).into()
 });
 
-/// The name of an operation.
+/// Returns the name of an operation code.
 #[must_use]
 pub fn name(op: i32) -> Option<&'static str> {
     let found = OPERATIONS.iter().find(|known| known.defaults.op == op);
     found.map(|operation| operation.name)
 }
 
-/// Reads a request; `inner` are those that stand below it, for a multi.
+/// Parses a request line. `inner` has the requests that are indented below it, which are the operations of a multi.
 pub(super) fn parse(mut arguments: Arguments, mut inner: Vec<Request>) -> Result<Request> {
     let name = arguments.positional("operation")?.text()?;
     let operation = OPERATIONS.iter().find(|known| known.name == name);
@@ -152,7 +152,7 @@ fn value_of(field: &Field) -> String {
     }
 }
 
-/// The operation of the request, or else any that has such fields.
+/// Finds the syntax in which to print a request: that of its own operation, or else of any operation with the same field types.
 fn operation_of(request: &Request, fields: &[Field]) -> Option<&'static Operation> {
     let fitting = OPERATIONS.iter().filter(|Operation { defaults, .. }| {
         let kinds = defaults.fields.iter().map(discriminant);

@@ -17,10 +17,10 @@ const PLACES: [(&str, ConnectTarget); 3] = [
     ("other-follower", ConnectTarget::OtherFollower),
 ];
 
-/// Reads the lines of a script, which have no comments and no empty lines among them.
+/// Parses the lines of a script, from which comments and empty lines are already removed.
 ///
 /// # Errors
-/// With the first line that is wrong.
+/// Fails with the first invalid line.
 pub fn parse(text: &[&str]) -> Result<Vec<Line>> {
     let mut lines: Vec<Line> = Vec::new();
     for block in text.chunk_by(|_, next| next.starts_with(' ')) {
@@ -81,7 +81,7 @@ fn step(first: &str, below: &[&str]) -> Result<Step> {
     Ok(step)
 }
 
-/// Requests with equal indentation. What is indented more belongs to the one above.
+/// Parses a burst of equally indented requests. Lines that are indented further belong to the request above them.
 fn burst(lines: &[&str]) -> Result<Vec<Request>> {
     let indentation = |line: &str| line.len() - line.trim_start().len();
     let margin = lines.first().map_or(0, |line| indentation(line));
@@ -140,7 +140,7 @@ fn login(arguments: &mut Arguments) -> Result<Login> {
     })
 }
 
-/// ` NAME=VALUE`, or nothing.
+/// Formats an optional argument as ` NAME=VALUE`, or as an empty string for `None`.
 fn option(name: &str, value: Option<impl fmt::Display>) -> String {
     value.map_or(String::new(), |value| format!(" {name}={value}"))
 }

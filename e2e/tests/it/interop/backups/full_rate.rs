@@ -21,10 +21,11 @@ const WRITERS: usize = 4;
 const NODES_PER_WRITER: usize = 200;
 const MOMENTS: usize = 20;
 
-/// The option that restores a moment, and the tree at that moment.
+/// The `quorate restore` option that selects a point in time, and the expected tree at that point.
 type Moment = (String, Tree);
 
-/// Rewrites its nodes until `end`, except while `pause` is locked for writing. Returns the number of writes.
+/// Creates this writer's znodes and rewrites them until `end`, except while `pause` is locked for
+/// writing. Returns the number of rewrites.
 fn write_until(
     address: SocketAddr,
     writer: usize,
@@ -52,7 +53,7 @@ fn write_until(
     Ok(writes)
 }
 
-/// Reads the tree at random times within `seconds`, and names each state alternately by its zxid and its time.
+/// Reads the tree at random times within `seconds`. The restore option for each state alternates between `--zxid` and `--at`.
 fn sample(address: SocketAddr, seconds: usize, pause: &RwLock<()>) -> Result<Vec<Moment>> {
     let (began, mut random) = (Instant::now(), Random::new(0));
     let mut offsets =
@@ -126,7 +127,7 @@ fn backup_under_full_write_load_restores_random_points_exactly() -> Result<()> {
     });
     let (read, rate) = (bytes_read(&agent)?, writes? / seconds as u64);
     let objects = fs::read_dir(home.path().join("backup/version-2"))?;
-    // The agent may be renaming an object.
+    // Skip entries that vanish, because the agent may be renaming an object.
     let uploaded: u64 = objects
         .filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len()))
         .sum();

@@ -23,7 +23,7 @@ const MANY: usize = 650;
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// The server misses this many writes, optionally followed by an election.
+    /// The backed-up server is down for this many writes, optionally followed by an election.
     Absence {
         writes: usize,
         election: bool,
@@ -191,7 +191,7 @@ impl Run {
         Ok(paths)
     }
 
-    /// Restores all points; returns how many were exact and how many refused.
+    /// Restores every recovery point, and returns how many restores were exact and how many were refused.
     fn check(&mut self) -> Result<[usize; 2]> {
         let mut counts = [0, 0];
         for RecoveryPoint {

@@ -25,7 +25,7 @@ const USER: &str = "dummy";
 const PASSWORD: &str = "dummypassword000";
 const AZURITE: &str = "azurite@3.33.0";
 
-/// A server whose newest snapshot needs a multipart upload.
+/// Starts a server with `megabytes` of data, so that its next snapshot needs a multipart upload.
 fn large_server(megabytes: usize) -> Result<Ensemble> {
     let mut ensemble = Ensemble::start(Kind::Quorate, 1, &Settings::default())?;
     let address = ensemble.server(1)?.client_address();
@@ -37,7 +37,8 @@ fn large_server(megabytes: usize) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// Backs up twice with a snapshot each, and checks the restore and the expiry of the first data.
+/// Takes backups until the first snapshot expires. Checks that the expired point is refused, and that
+/// the latest state restores exactly.
 fn round_trip(
     backup: &Backup,
     ensemble: &mut Ensemble,
@@ -76,7 +77,7 @@ struct Minio<'a> {
 }
 
 impl<'a> Minio<'a> {
-    /// With the certificate of a private CA, and a bucket whose objects are locked for a day.
+    /// Starts MinIO with a certificate from a private CA, and creates a bucket whose objects are locked for a day.
     fn start(home: &'a Path) -> Result<Self> {
         let authority = Authority::new("private");
         let signed = authority.key_store("minio", 2090);
@@ -152,7 +153,8 @@ fn backup_round_trips_through_s3_with_object_lock_over_slow_interrupted_link() -
     up.rate.store(8 << 20, Relaxed);
     up.breaks_every.store(21 << 20, Relaxed);
     down.breaks_every.store(5 << 20, Relaxed);
-    // The store's client gives up by itself after three breaks, or at the first after 30 s.
+    // Slow down the restore too. The object store client's own retries end after three broken
+    // connections, or at the first break after 30 s.
     let slow_down = || down.rate.store(700_000, Relaxed);
     round_trip(&minio.backup(&link), &mut large_server(27)?, slow_down)?;
     let breaks = [up, down].map(|direction| direction.breaks.load(Relaxed));
@@ -200,7 +202,7 @@ fn backup_agent_terminated_during_upload_leaves_no_incomplete_multipart_upload()
     Ok(())
 }
 
-/// Creates a container, with a request that is signed by the account's key.
+/// A Node.js script that creates an Azure blob container, with a request that is signed by the account key.
 const CREATE_CONTAINER: &str = r#"
 const [url, account, key] = process.argv.slice(1);
 const headers = {"x-ms-date": new Date().toUTCString(), "x-ms-version": "2021-10-04"};

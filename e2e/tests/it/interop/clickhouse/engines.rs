@@ -20,7 +20,7 @@ const BACKGROUND_LIMIT: Duration = Duration::from_secs(90);
 const USER: &str = "dummy";
 const PASSWORD: &str = "dummypassword000";
 
-/// Starts ClickHouse behind a recorder, connected to a follower so that its writes are forwarded.
+/// Starts ClickHouse behind a proxy that records its opcodes. It connects to a follower, so that its writes are forwarded.
 fn recorded(ensemble: &mut Ensemble, top_level: &str) -> Result<(ClickHouse, Recorder)> {
     let follower = next_voter(ensemble.leader()?);
     let recorder = Recorder::to(ensemble.server(follower)?.client_address())?;

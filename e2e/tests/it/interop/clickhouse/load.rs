@@ -12,7 +12,7 @@ use quorate_testkit::peers::wait_for;
 
 use super::{create_map, create_replica};
 
-/// Number of successful rounds that show that the load runs.
+/// Number of successful rounds of statements that the load must complete before and after a fault.
 const ROUNDS: u64 = 10;
 const ROUNDS_LIMIT: Duration = Duration::from_secs(120);
 
@@ -21,7 +21,7 @@ const ROUNDS_LIMIT: Duration = Duration::from_secs(120);
 pub(super) enum Round {
     /// Inserts a row into a `KeeperMap` table.
     Insert,
-    /// Also takes a serial id, and creates and drops a replicated table.
+    /// Inserts a row, generates a serial id, and creates and drops a replicated table.
     Everything,
 }
 

@@ -23,7 +23,7 @@ fn kazoo_curator_java_and_clickhouse_clients_share_one_server_without_failures()
     let connect = server.to_string();
     let mut clickhouse = ClickHouse::start(&[server], "")?;
     let lockers = Program::start(programs::kazoo_and_curator_locking()?, &connect, 2)?;
-    // The Java program checks a multiRead with a missing node.
+    // These client programs include the Java client's check of a multiRead with a missing znode.
     let others = |_: &Load| programs::run_all(binaries(), &connect).map(drop);
     let outcome = Load::during(&mut clickhouse, "beside", Round::Everything, others)?;
     ensure!(outcome.failures.is_empty(), "{outcome}");
@@ -51,7 +51,7 @@ fn replace(ensemble: &mut Ensemble, ids: &[u8], kind: Kind) -> Result<()> {
     ensemble.wait_serving()
 }
 
-/// Checks that Apache's servers computed the digest that each transaction carried.
+/// Checks that no Apache server has found a mismatch between its own digest and the digest in a transaction.
 fn check_no_digest_mismatch(ensemble: &Ensemble) -> Result<()> {
     for server in ensemble.servers.iter().filter(|s| s.kind == Kind::Apache) {
         let count = four_letter::monitored(server.client_address(), "zk_digest_mismatches_count")?;

@@ -1,4 +1,4 @@
-//! Tests and measures what ClickHouse notices of killed leaders and of rolling restarts.
+//! Tests and measures how killed leaders and rolling restarts affect ClickHouse.
 
 use std::ops::RangeInclusive;
 
@@ -77,7 +77,7 @@ struct Case {
     name: &'static str,
     zookeeper: &'static str,
     lists_leader_first: bool,
-    /// The argument of a `SET` statement.
+    /// A retry setting for ClickHouse, as the argument of a `SET` statement.
     retries: Option<&'static str>,
     sessions_lost: RangeInclusive<u64>,
 }

@@ -55,7 +55,7 @@ fn join(clickhouse: &mut ClickHouse, name: &str, rows: usize, bytes: usize) -> R
     expect(clickhouse, &sql, &bytes.to_string())
 }
 
-/// Leaves only the permissions `granted` on `path`, to anyone.
+/// Replaces the ACL of `path` with one that grants only the permissions `granted` to everyone.
 fn restrict(client: &mut Client, path: &str, granted: i32) -> Result<()> {
     let (path, acl) = (path.to_owned(), Some(vec![Acl::world(granted)]));
     client.call(&Request::SetAcl {
@@ -115,7 +115,7 @@ fn concurrent_80_mb_reads_keep_session_with_extensions_off_and_on() -> Result<()
 
 #[test]
 fn s3_queue_of_35_000_files_is_dropped_with_extensions_off_and_on() -> Result<()> {
-    // Without a view, the table never calls its store.
+    // A listener that never answers is enough, because an `S3Queue` table without a view never contacts its object store.
     let store = TcpListener::bind("127.0.0.1:0")?;
     let create = format!(
         "CREATE TABLE q (k UInt64) ENGINE = S3Queue('http://{}/queue/*.csv', 'dummy', 'dummy', 'CSV') \

@@ -92,16 +92,16 @@ const fn refused(text: &'static str) -> ConfigExample {
     )
 }
 
-/// All of them.
+/// Returns all example configurations.
 pub(super) fn all() -> impl Iterator<Item = &'static ConfigExample> {
     let tables = [FORMS, addresses::FORMS, parameters::FORMS, stores::FORMS];
     tables.into_iter().flatten()
 }
 
-/// One that has much of a server at work.
+/// An example that exercises much of the server, used to record the JVM's class data archive.
 pub(super) const TYPICAL: ConfigExample = stores::MEMBER_ALONE;
 
-/// Those that stand in the guides as whole files.
+/// The examples that appear in Apache's guides as complete configuration files.
 const FORMS: &[ConfigExample] = &[
     form(
         "conf/zoo_sample.cfg",

@@ -23,12 +23,12 @@ impl<'a> Localizer<'a> {
         }
     }
 
-    /// The same text with paths below the home.
+    /// Moves the absolute paths in `text` below the test's temporary directory.
     pub(super) fn paths(&self, text: &str) -> String {
         text.replace("=/", &format!("={}/", self.home.display()))
     }
 
-    /// The same text with paths below the home, addresses on loopback, and ports that are free.
+    /// Rewrites a configuration to use the test's temporary directory, loopback addresses and free ports.
     pub(super) fn text(&mut self, text: &str) -> Result<String> {
         let mut out = String::new();
         for line in text.lines() {

@@ -36,12 +36,12 @@ pub(super) struct ServerProbe {
 }
 
 impl ServerProbe {
-    /// Reads them from `zoo.cfg` and from what else has lines of members.
+    /// Finds the ports of server `id` in its `zoo.cfg` (`text`) and in the `server.N` lines of all its files (`members`).
     pub(super) fn of(text: &str, members: &str, id: i64, log: &Path) -> Result<Self> {
         let lines = properties::parse(members).into_iter();
         let lines = lines.filter(|p| p.key.starts_with("server."));
         let lines: Vec<String> = lines.map(|p| format!("{}={}", p.key, p.value)).collect();
-        // What is not read here is to be refused by the servers.
+        // Ignore a parse error: the servers are expected to reject such a member list too.
         let members = Membership::parse(&lines.join("\n")).unwrap_or_default();
         let own = members.servers.get(&Sid(id));
         let of_line = own.and_then(|own| Some(own.client.as_ref()?.port));
@@ -61,14 +61,14 @@ impl ServerProbe {
         Ok(doors)
     }
 
-    /// A port by its key.
+    /// The loopback address of the port that the `zoo.cfg` key `key` configures.
     fn port(&self, key: &str) -> Option<SocketAddr> {
         let property = self.properties.iter().rfind(|p| p.key == key)?;
         let port: u16 = property.value.parse().ok()?;
         Some((Ipv4Addr::LOCALHOST, port).into())
     }
 
-    /// What the server does, once it can be seen.
+    /// Returns the server's startup outcome, or an error while it is neither serving nor in leader election.
     pub(super) fn shows(&self) -> Result<Outcome, String> {
         if let Some(election) = self.election.filter(|_| self.looks) {
             let reached = TcpStream::connect_timeout(&election, DIAL_MAX);
@@ -85,7 +85,7 @@ impl ServerProbe {
             .map_err(|e| format!("client port: {e}"))
     }
 
-    /// What it answers.
+    /// Runs a query against the server, and returns the response.
     pub(super) fn answer(&self, ask: ProbeQuery) -> Result<String> {
         let of_key = |key: &str| self.port(key).with_context(|| format!("no {key}"));
         match ask {
@@ -105,7 +105,7 @@ impl ServerProbe {
     }
 }
 
-/// Who a port says it is by TLS.
+/// Returns the subject of the certificate that the TLS port at `address` presents.
 fn certificate(address: SocketAddr) -> Result<String> {
     let mut client = Command::new("timeout");
     client.args(["5", "openssl", "s_client", "-nameopt", "RFC2253"]);

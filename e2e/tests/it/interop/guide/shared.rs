@@ -55,7 +55,7 @@ impl SharedFixtures {
         Ok(shared)
     }
 
-    /// Has a server of Apache's write down its classes: the others begin in half the time then.
+    /// Runs an Apache server once to write a JVM class data archive, which halves the startup time of later servers.
     fn archive_classes(&self) -> Result<()> {
         let home = tempfile::tempdir()?;
         let (mut process, doors) = start(Kind::Apache, &examples::TYPICAL, home.path(), self)?;
@@ -65,7 +65,7 @@ impl SharedFixtures {
         Ok(())
     }
 
-    /// Puts the stores where the forms look for them.
+    /// Copies the key stores to the path below `home` that the example configurations use.
     pub(super) fn lay_stores(&self, home: &Path) -> Result<()> {
         let to = home.join(STORES);
         fs::create_dir_all(&to)?;
@@ -78,14 +78,13 @@ impl SharedFixtures {
         Ok(())
     }
 
-    /// The variable that the Java machine reads more options from, and those: it is to begin soon, and is asked for
-    /// very little.
+    /// Returns the name and value of an environment variable with JVM options that favour a fast start.
     pub(super) fn java_options(&self) -> (&'static str, &str) {
         ("JDK_JAVA_OPTIONS", &self.java_options)
     }
 }
 
-/// The classes, beside the stores.
+/// File name of the JVM class data archive, which is in the same directory as the key stores.
 const ARCHIVE: &str = "classes.jsa";
 
 fn option(name: &str, directory: &Path) -> String {

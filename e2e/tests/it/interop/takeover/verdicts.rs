@@ -12,19 +12,20 @@ use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A standalone ZooKeeper that runs in `home`. Quorate runs in `elsewhere`.
+/// A standalone ZooKeeper whose working directory is `home`. Quorate replaces it from the working directory `elsewhere`.
 struct Installation {
     directory: TempDir,
     address: SocketAddr,
     admin_port: u16,
-    /// The options that ZooKeeper's service gives it, and Quorate's does not.
+    /// System properties that only ZooKeeper's process gets, as if from its service definition.
     service_options: Vec<String>,
     other_program: Option<TcpListener>,
 }
 
 type Edit = fn(&mut Installation) -> Result<()>;
 
-/// A name, the difference before ZooKeeper starts and while it runs, and the text of the blocker if there is one.
+/// Test cases: a name, an edit before ZooKeeper starts, an edit while it runs, and the blocker that
+/// `serve --check` must report, if any.
 const CASES: [(&str, Edit, Edit, Option<&str>); 12] = [
     ("plain", |_| Ok(()), |_| Ok(()), None),
     (
@@ -163,7 +164,7 @@ impl Installation {
         Ok(command)
     }
 
-    /// Returns whether the command succeeds for a client with the login, or for one without.
+    /// Runs a `quorate cli` command, with a SASL login if `logs_in` is set, and returns whether it succeeds.
     fn client(&self, logs_in: bool, words: &[&str]) -> Result<bool> {
         let mut command = self.quorate(&["cli", "-server", &self.address.to_string()])?;
         command
@@ -172,7 +173,7 @@ impl Installation {
         Ok(command.args(words).output()?.status.success())
     }
 
-    /// What clients can do: read with and without the login, and write a large value.
+    /// Returns whether clients can read with a login, read without one, and write a large value.
     fn observe(&self) -> Result<[bool; 3]> {
         Ok([
             self.client(true, &["get", "/kept"])?,

@@ -73,7 +73,7 @@ const SHAPES: &str = "tickTime=2000\ndataDir=/zookeeper/data\ninitLimit=5\nsyncL
      server.3=zoo3-net1:2888:3888|zoo3-net2:2889:3889;zoo3-net1:2188\n\
      server.4=zoo4-net1:2888:3888:observer|zoo4-net2:2889:3889:observer;2188\n";
 
-/// As it stands in the guide.
+/// The example with several addresses per server from Apache's administrator's guide.
 const ADMIN: &str = "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=2181\ninitLimit=5\nsyncLimit=2\n\
          multiAddress.enabled=true\nmultiAddress.reachabilityCheckEnabled=false\n\
          multiAddress.reachabilityCheckTimeoutMs=1000\n\
