@@ -64,7 +64,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let (mut count, mut wrong) = (0, Vec::new());
     for case in CASES.iter().filter(is_chosen) {
         count += 1;
-        if let Err(why) = judge(progress, case, &manual, plan.alone) {
+        if let Err(why) = check_case(progress, case, &manual, plan.alone) {
             wrong.push(format!("{}: {why:#}", case.name));
         }
     }
@@ -74,7 +74,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-fn judge(progress: &Progress, case: &Case, manual: &str, alone: bool) -> Result<()> {
+fn check_case(progress: &Progress, case: &Case, manual: &str, alone: bool) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let files = Files::make(directory.path(), case)?;
     let both = |kind| anyhow::Ok([as_client(kind, case, &files)?, as_peer(kind, case, &files)?]);

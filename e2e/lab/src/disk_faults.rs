@@ -39,12 +39,12 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         "disk faults: quorate-e2e disk-faults --samples {} --seed {seed}",
         arguments.samples
     ));
-    let mut place = CorruptionFixture::prepare()?;
-    let swept = corruption::run(progress, &mut place, arguments.samples, seed);
+    let mut fixture = CorruptionFixture::prepare()?;
+    let swept = corruption::run(progress, &mut fixture, arguments.samples, seed);
     let outcomes = match swept {
         Ok(outcomes) => outcomes,
         Err(error) => {
-            let kept = place.keep()?;
+            let kept = fixture.keep()?;
             return Err(error).with_context(|| format!("seed {seed}, kept {kept}"));
         }
     };

@@ -232,9 +232,9 @@ impl Trial<'_> {
             scenario: Vec::new(),
             began: shared.began,
         };
-        let harmed = nemesis.run(until);
+        let injected = nemesis.run(until);
         let scenario = nemesis.scenario.join("\n");
-        let answered = harmed.and_then(|()| wait_for_answers(&shared));
+        let answered = injected.and_then(|()| wait_for_answers(&shared));
         shared.stop.store(true, Ordering::SeqCst);
         let mut operations = Vec::new();
         for thread in threads {

@@ -79,7 +79,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         [] => PressureKind::ALL.to_vec(),
         only => only.to_vec(),
     };
-    let cages: Result<Vec<Cgroup>> = (1..=plan.servers)
+    let groups: Result<Vec<Cgroup>> = (1..=plan.servers)
         .map(|id| {
             Cgroup::with_memory(
                 &format!("quorate-limits-{}-{id}", std::process::id()),
@@ -87,8 +87,8 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
             )
         })
         .collect();
-    let (cages, mut extra) = match cages {
-        Ok(cages) => (cages, Vec::new()),
+    let (groups, mut extra) = match groups {
+        Ok(groups) => (groups, Vec::new()),
         Err(error) => {
             progress.say(format!(
                 "no control groups ({error:#}): the servers are given the limits that follow from {} MiB, and \
@@ -106,14 +106,14 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let mut ensemble = configured(plan.servers, extra)?;
     cgroup::open_many()?;
     for (n, server) in ensemble.servers.iter_mut().enumerate() {
-        match cages.get(n) {
-            Some(cage) => cage.within(|| server.start())?,
+        match groups.get(n) {
+            Some(group) => group.within(|| server.start())?,
             None => server.start()?,
         }
         cgroup::limit_files(server.process()?, DESCRIPTORS)?;
     }
     ensemble.wait_serving()?;
-    let outcome = press(progress, plan, &parts, &mut ensemble, memory_max);
+    let outcome = apply_pressure(progress, plan, &parts, &mut ensemble, memory_max);
     // Kill the servers first, because only an empty cgroup can be removed.
     for server in &mut ensemble.servers {
         if outcome.is_err() {
@@ -152,7 +152,7 @@ fn configured(servers: usize, mut extra: Vec<String>) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-fn press(
+fn apply_pressure(
     progress: &Progress,
     plan: &Plan,
     parts: &[PressureKind],
@@ -168,7 +168,7 @@ fn press(
         client.create(&format!("{LARGE_PATH}-{n}"), &data, PERSISTENT)?;
     }
     client.close()?;
-    let honest = WellBehavedClients::start(&addresses)?;
+    let well_behaved = WellBehavedClients::start(&addresses)?;
     let before = states(ensemble)?;
     progress.say(format!("before: {}", ResourceUsage::line(&before)));
 
@@ -178,7 +178,7 @@ fn press(
         .map(Target::of)
         .collect::<Result<Vec<_>>>()?;
     // Start the loads that need a session first, because idle connections could use up all connection slots.
-    let (strangers, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
+    let (sessionless, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
         .iter()
         .partition(|part| **part == PressureKind::Silent);
     // Set the watches first. A watch on a long path is a large request, which would wait behind the incomplete requests.
@@ -187,31 +187,33 @@ fn press(
         .partition(|part| **part == PressureKind::Watches);
     let mut pressure = vec![Pressure::start(&targets, &watchers)?];
     wait_for("the limit of watches", FILL_MAX, || {
-        let all = addresses.iter().try_for_each(|at| reached(&watchers, *at));
+        let all = addresses
+            .iter()
+            .try_for_each(|at| check_limits_reached(&watchers, *at));
         all.map_err(|error| error.to_string())
     })?;
     pressure.push(Pressure::start(&targets, &clients)?);
     let half = Duration::from_secs(plan.seconds) / 2;
-    let mut most = watch(ensemble, &honest, half, memory_max)?;
-    pressure.push(Pressure::start(&targets, &strangers)?);
-    let mut patience = LATENCY_MAX;
+    let mut most = monitor(ensemble, &well_behaved, half, memory_max)?;
+    pressure.push(Pressure::start(&targets, &sessionless)?);
+    let mut latency_max = LATENCY_MAX;
     if plan.servers > 1 && parts.contains(&PressureKind::Held) {
-        patience += stand_still(progress, ensemble)?;
+        latency_max += pause_other_servers(progress, ensemble)?;
     }
-    most = most.max(watch(ensemble, &honest, half, memory_max)?);
+    most = most.max(monitor(ensemble, &well_behaved, half, memory_max)?);
     let counts: Result<Vec<String>> = pressure.into_iter().map(Pressure::stop).collect();
     progress.say(format!("{} MiB at most: {}", most >> 20, counts?.concat()));
-    let latencies = honest.stop()?;
+    let latencies = well_behaved.stop()?;
     progress.say(format!("clients that mean well: {latencies}"));
-    ensure!(latencies.longest <= patience, "a client waited too long");
-    nothing_left(progress, ensemble, &before)?;
-    reached(parts, first)
+    ensure!(latencies.longest <= latency_max, "a client waited too long");
+    wait_for_release(progress, ensemble, &before)?;
+    check_limits_reached(parts, first)
 }
 
 /// Monitors the servers' memory and the well-behaved clients for `time`. Returns the highest peak memory of a server, in bytes.
-fn watch(
+fn monitor(
     ensemble: &mut Ensemble,
-    honest: &WellBehavedClients,
+    well_behaved: &WellBehavedClients,
     time: Duration,
     memory_max: u64,
 ) -> Result<u64> {
@@ -219,7 +221,7 @@ fn watch(
     let mut most = 0;
     while began.elapsed() < time {
         thread::sleep(Duration::from_millis(200));
-        honest.check()?;
+        well_behaved.check()?;
         for server in &mut ensemble.servers {
             let peak = server.process()?.memory()?.peak;
             most = most.max(peak);
@@ -231,7 +233,7 @@ fn watch(
 }
 
 /// Pauses all servers but the first, so that there is no leader for a while. Returns the extra latency to allow for clients.
-fn stand_still(progress: &Progress, ensemble: &mut Ensemble) -> Result<Duration> {
+fn pause_other_servers(progress: &Progress, ensemble: &mut Ensemble) -> Result<Duration> {
     progress.say("without a leader for a while");
     let mut others = ensemble.servers.iter_mut().skip(1);
     others.try_for_each(|server| server.process()?.pause().map(drop))?;
@@ -246,7 +248,7 @@ fn states(ensemble: &mut Ensemble) -> Result<Vec<ResourceUsage>> {
 }
 
 /// Waits until every server's memory, file descriptors, watches and sessions are back near their values before the load.
-fn nothing_left(
+fn wait_for_release(
     progress: &Progress,
     ensemble: &mut Ensemble,
     before: &[ResourceUsage],
@@ -274,7 +276,7 @@ fn nothing_left(
 }
 
 /// Checks in the server's metrics that each kind of load has reached its limit.
-fn reached(parts: &[PressureKind], address: std::net::SocketAddr) -> Result<()> {
+fn check_limits_reached(parts: &[PressureKind], address: std::net::SocketAddr) -> Result<()> {
     for limit in parts.iter().filter_map(|part| part.limit()) {
         let key = format!("zk_limit_reached_{limit}_total");
         let times = state::number(address, &key)?;

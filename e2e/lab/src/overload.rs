@@ -54,7 +54,7 @@ pub struct Plan {
 /// Fails on an election, a crash, excessive memory, CPU time or latency, or an unexpected reply.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let name = |id| format!("quorate-overload-{}-{id}", std::process::id());
-    let cages: Vec<Cgroup> = (1..=3)
+    let groups: Vec<Cgroup> = (1..=3)
         .map(|id| Cgroup::with_memory(&name(id), MEMORY))
         .collect::<Result<_>>()?;
     let extra = [
@@ -77,7 +77,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     };
     let mut ensemble = Ensemble::configured(&[Kind::Quorate, Kind::Quorate, third], &settings)?;
     cgroup::open_many()?;
-    for (n, cage) in (1..).zip(&cages) {
+    for (n, group) in (1..).zip(&groups) {
         if n == 3 {
             // Wait for a leader before the third server starts, so that the leader is a Quorate server.
             ensemble.leader()?;
@@ -85,7 +85,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         let server = ensemble.server(n)?;
         server.give_java_options(vec!["-Xmx2g".to_owned()]);
         match server.kind {
-            Kind::Quorate => cage.within(|| server.start())?,
+            Kind::Quorate => group.within(|| server.start())?,
             Kind::Apache => server.start()?,
         }
     }
@@ -99,7 +99,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     );
     let mut chosen = CASES.iter().filter(is_chosen);
     let outcome =
-        chosen.try_for_each(|case| judge(progress, &mut ensemble, case).context(case.name));
+        chosen.try_for_each(|case| run_case(progress, &mut ensemble, case).context(case.name));
     for server in &mut ensemble.servers {
         if outcome.is_err() {
             let log = server.process()?.log_tail();
@@ -110,7 +110,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     outcome
 }
 
-fn judge(progress: &Progress, ensemble: &mut Ensemble, case: &Case) -> Result<()> {
+fn run_case(progress: &Progress, ensemble: &mut Ensemble, case: &Case) -> Result<()> {
     let leader = ensemble.leader()?;
     let admin = ensemble.server(leader)?.admin_address();
     let epoch = admin::status(admin)?.epoch;
@@ -121,7 +121,7 @@ fn judge(progress: &Progress, ensemble: &mut Ensemble, case: &Case) -> Result<()
         .context("no follower")?
         .client_address();
     let leader_address = ensemble.server(leader)?.client_address();
-    let honest = WellBehavedClients::start(&addresses)?;
+    let well_behaved = WellBehavedClients::start(&addresses)?;
     let mut cpu = [Duration::ZERO; 2];
     for (scale, cpu) in [1, SCALE].into_iter().zip(&mut cpu) {
         let before = cpu_time(ensemble)?;
@@ -130,7 +130,7 @@ fn judge(progress: &Progress, ensemble: &mut Ensemble, case: &Case) -> Result<()
         run.clean_up()?;
         *cpu = cpu_time(ensemble)?.saturating_sub(before);
     }
-    let waits = honest.stop()?;
+    let waits = well_behaved.stop()?;
     let mut peak = 0;
     for server in &mut ensemble.servers {
         let (id, kind, process) = (server.id, server.kind, server.process()?);

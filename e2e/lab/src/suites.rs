@@ -273,12 +273,12 @@ pub fn run_one(
         Runner::Application(run) => return run(progress, kind),
         Runner::Client(run) => run,
     };
-    let place = SuiteWorkspace::new(kind)?;
-    let results = run(progress, &place, only);
+    let workspace = SuiteWorkspace::new(kind)?;
+    let results = run(progress, &workspace, only);
     if !results.as_ref().is_ok_and(|all| failed(all).is_empty()) {
         progress.say(format!(
             "reports and logs are kept in {}",
-            place.keep().display()
+            workspace.keep().display()
         ));
     }
     results

@@ -56,7 +56,7 @@ pub(crate) fn write_some(address: SocketAddr, root: &str) -> Result<()> {
 const SEQUENTIAL: i32 = 2;
 
 /// Kills and restarts the leader three times, writes under each new leader, and checks that all trees are equal.
-fn turns(ensemble: &mut Ensemble, name: &str) -> Result<()> {
+fn cycle_leaders(ensemble: &mut Ensemble, name: &str) -> Result<()> {
     for turn in 0..3 {
         let leader = ensemble.leader()?;
         ensemble.server(leader)?.kill()?;

@@ -56,7 +56,7 @@ pub(super) struct Outcomes {
 /// Fails if the server neither recovers nor exits with a remedy. The error names the file and the damage.
 pub(super) fn run(
     progress: &Progress,
-    place: &mut CorruptionFixture,
+    fixture: &mut CorruptionFixture,
     samples: usize,
     seed: u64,
 ) -> Result<BTreeMap<Role, Outcomes>> {
@@ -64,14 +64,14 @@ pub(super) fn run(
     let mut all = BTreeMap::new();
     for role in Role::ALL {
         let mut outcomes = Outcomes::default();
-        place.restore()?;
-        let content = fs::read(role.file(&place.directory()?)?).unwrap_or_default();
+        fixture.restore()?;
+        let content = fs::read(role.file(&fixture.directory()?)?).unwrap_or_default();
         for damage in Damage::choose(&content, samples, &mut random) {
-            place.restore()?;
-            let file = role.file(&place.directory()?)?;
+            fixture.restore()?;
+            let file = role.file(&fixture.directory()?)?;
             damage.inflict(&file)?;
-            place.write_late()?;
-            let outcome = start(place, &file);
+            fixture.write_late()?;
+            let outcome = start(fixture, &file);
             let counter = match outcome.with_context(|| format!("{}: {damage}", file.display()))? {
                 Outcome::Unnoticed => &mut outcomes.unnoticed,
                 Outcome::Healed => &mut outcomes.healed,
@@ -85,11 +85,11 @@ pub(super) fn run(
         ));
         all.insert(role, outcomes);
     }
-    place.restore()?;
-    place.ensemble.start_all()?;
-    place.ensemble.wait_serving()?;
-    place.check()?;
-    place.check_all()?;
+    fixture.restore()?;
+    fixture.ensemble.start_all()?;
+    fixture.ensemble.wait_serving()?;
+    fixture.check()?;
+    fixture.check_all()?;
     Ok(all)
 }
 
@@ -99,8 +99,8 @@ enum Outcome {
     Refused,
 }
 
-fn start(place: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
-    let server = place.ensemble.server(VICTIM)?;
+fn start(fixture: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
+    let server = fixture.ensemble.server(VICTIM)?;
     server.start()?;
     let began = Instant::now();
     let address = server.client_address();
@@ -114,10 +114,10 @@ fn start(place: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
             Err(error) => Err(format!("{error:#}")),
         }
     })
-    .with_context(|| said(place))?;
+    .with_context(|| said(fixture))?;
     let outcome = match ended {
         Some(status) => {
-            let said = said(place);
+            let said = said(fixture);
             ensure!(!status.success(), "it ended with {status}: {said}");
             let name = file.display().to_string();
             ensure!(said.contains(&name), "it does not name the file: {said}");
@@ -125,8 +125,8 @@ fn start(place: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
             Outcome::Refused
         }
         None => {
-            place.check().with_context(|| said(place))?;
-            let said = said(place);
+            fixture.check().with_context(|| said(fixture))?;
+            let said = said(fixture);
             if said.contains(&file.display().to_string()) {
                 Outcome::Healed
             } else {
@@ -137,13 +137,13 @@ fn start(place: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
     if began.elapsed() > LIMIT {
         bail!("it took {:.1} s", began.elapsed().as_secs_f32());
     }
-    place.ensemble.server(VICTIM)?.kill()?;
+    fixture.ensemble.server(VICTIM)?.kill()?;
     Ok(outcome)
 }
 
 /// Returns the log of the damaged server since its directory was last restored.
-fn said(place: &mut CorruptionFixture) -> String {
-    let server = place.ensemble.server(VICTIM);
+fn said(fixture: &mut CorruptionFixture) -> String {
+    let server = fixture.ensemble.server(VICTIM);
     let log = server.map(|server| server.log_path()).unwrap_or_default();
     fs::read_to_string(log).unwrap_or_default()
 }

@@ -43,12 +43,12 @@ impl Device {
         let image = place.path().join(IMAGE);
         File::create(&image)?.set_len(DEVICE_LEN)?;
         let features = "packed_meta_blocks=1,lazy_itable_init=0,lazy_journal_init=0,nodiscard";
-        said(
+        run_command(
             Command::new("mkfs.ext4")
                 .args(["-q", "-F", "-b", "4096", "-J", "size=4", "-E", features])
                 .arg(&image),
         )?;
-        let found = said(Command::new("dumpe2fs").arg(&image))?;
+        let found = run_command(Command::new("dumpe2fs").arg(&image))?;
         // The first "Free blocks" line of dumpe2fs has a count. The lines of the block groups have
         // ranges, so take the first range.
         let free = found
@@ -90,7 +90,7 @@ impl Device {
     fn mount(&self) -> Result<()> {
         let mut mount = Command::new("mount");
         let mount = mount.args(["-t", "ext4", "-o", "loop"]);
-        said(mount.arg(&self.image).arg(&self.mounted_at)).map(drop)
+        run_command(mount.arg(&self.image).arg(&self.mounted_at)).map(drop)
     }
 }
 
@@ -104,7 +104,7 @@ impl Drop for Device {
 }
 
 /// Runs a program and returns its output.
-fn said(command: &mut Command) -> Result<String> {
+fn run_command(command: &mut Command) -> Result<String> {
     let output = command
         .output()
         .with_context(|| format!("{command:?}: is it installed?"))?;

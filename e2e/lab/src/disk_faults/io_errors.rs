@@ -23,7 +23,7 @@ const WRITERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Number of writes that the healthy servers must commit during the fault.
-const MEANWHILE: u64 = 50;
+const WRITES_DURING_FAULT: u64 = 50;
 
 /// The event that makes the server access the faulty file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,7 +114,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
         load,
     };
     let mut done = 0;
-    for (name, occasion, call, failure) in all(short) {
+    for (name, trigger, call, failure) in all(short) {
         let fault = Fault {
             call,
             name,
@@ -122,7 +122,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
             spared: 0,
         };
         scenario
-            .fail(fault, occasion)
+            .fail(fault, trigger)
             .with_context(|| format!("{failure:?} at {call:?} of {name}: {}", scenario.said()))?;
         done += 1;
     }
@@ -138,11 +138,11 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
 
 fn all(short: bool) -> Vec<(&'static str, Trigger, Call, Failure)> {
     let mut all = Vec::new();
-    for (name, occasion, calls) in CASES {
+    for (name, trigger, calls) in CASES {
         for call in calls {
-            all.push((name, occasion, *call, Failure::Eio));
-            if *call == Call::Write && !(short && occasion == Trigger::Election) {
-                all.push((name, occasion, *call, Failure::Enospc));
+            all.push((name, trigger, *call, Failure::Eio));
+            if *call == Call::Write && !(short && trigger == Trigger::Election) {
+                all.push((name, trigger, *call, Failure::Enospc));
             }
         }
     }
@@ -160,19 +160,19 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn fail(&mut self, fault: Fault, occasion: Trigger) -> Result<()> {
+    fn fail(&mut self, fault: Fault, trigger: Trigger) -> Result<()> {
         let log = self.ensemble.server(VICTIM)?.log_path();
-        if matches!(occasion, Trigger::Start | Trigger::FirstStart) {
+        if matches!(trigger, Trigger::Start | Trigger::FirstStart) {
             self.ensemble.server(VICTIM)?.terminate()?;
         }
         // Truncate the server's output in place, because a running server keeps the file open.
         fs::OpenOptions::new().write(true).open(&log)?.set_len(0)?;
-        if occasion == Trigger::FirstStart {
+        if trigger == Trigger::FirstStart {
             let data = self.ensemble.server(VICTIM)?.data_directory();
             fs::remove_file(data.join("quorate.identity"))?;
         }
         self.disk.set(Some(fault));
-        match occasion {
+        match trigger {
             Trigger::Load => {}
             Trigger::Election => {
                 let leader = self.ensemble.leader()?;
@@ -187,12 +187,12 @@ impl Scenario {
             0 => Err("none did".into()),
             _ => Ok(()),
         })?;
-        if occasion != Trigger::Reconfiguration {
-            self.ended()?;
+        if trigger != Trigger::Reconfiguration {
+            self.check_exited()?;
         }
-        self.named(fault)?;
+        self.check_error_message(fault)?;
         self.load
-            .wait_progress(MEANWHILE, START_LIMIT)
+            .wait_progress(WRITES_DURING_FAULT, START_LIMIT)
             .context("the others")?;
         self.disk.set(None);
         self.ensemble.start_all()?;
@@ -200,7 +200,7 @@ impl Scenario {
     }
 
     /// Waits until the server with the faulty disk exits by itself, with a failure status.
-    fn ended(&mut self) -> Result<()> {
+    fn check_exited(&mut self) -> Result<()> {
         let server = self.ensemble.server(VICTIM)?;
         let status = server.process()?.wait(LIMIT)?;
         ensure!(!status.success(), "it ended with {status}");
@@ -208,7 +208,7 @@ impl Scenario {
     }
 
     /// Checks that the server's log names the faulty file and a remedy.
-    fn named(&mut self, fault: Fault) -> Result<()> {
+    fn check_error_message(&mut self, fault: Fault) -> Result<()> {
         let server = self.ensemble.server(VICTIM)?;
         let directory = server.config_path();
         let directory = directory.parent().context("no directory")?;

@@ -86,7 +86,8 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     };
     let load = Load::start(&ensemble.addresses(), WRITERS)?;
     for (role, fault) in cases {
-        one(&mut ensemble, &load, *role, *fault).with_context(|| format!("{role}: {fault:?}"))?;
+        run_case(&mut ensemble, &load, *role, *fault)
+            .with_context(|| format!("{role}: {fault:?}"))?;
     }
     let acknowledged = load.stop()?;
     check::all(&ensemble, &acknowledged)?;
@@ -94,7 +95,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     Ok(cases.len())
 }
 
-fn one(ensemble: &mut Ensemble, load: &Load, role: Role, fault: Fault) -> Result<()> {
+fn run_case(ensemble: &mut Ensemble, load: &Load, role: Role, fault: Fault) -> Result<()> {
     ensemble.server(BEHIND)?.kill()?;
     load.wait_progress(MISSED, START_LIMIT)?;
     let data = ensemble.server(VICTIM)?.data_directory();

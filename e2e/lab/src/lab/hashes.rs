@@ -20,7 +20,7 @@ const LAST_WRITES: u32 = 300;
 /// # Errors
 /// When the digests differ, or a member does not answer.
 pub fn check_equal(ensemble: &Ensemble) -> Result<usize> {
-    let from = write_on(ensemble)?;
+    let from = make_final_writes(ensemble)?;
     wait_for("digests of all members", START_LIMIT, || {
         compare_hashes(ensemble, from).map_err(|error| format!("{error:#}"))
     })?
@@ -28,7 +28,7 @@ pub fn check_equal(ensemble: &Ensemble) -> Result<usize> {
 
 /// Makes enough writes for every member to record several digests while none is synchronizing. Returns the zxid at
 /// which these writes begin.
-fn write_on(ensemble: &Ensemble) -> Result<u64> {
+fn make_final_writes(ensemble: &Ensemble) -> Result<u64> {
     let address = ensemble.addresses();
     let mut client = Client::connect(*address.first().context("no server")?, WRITE_LIMIT)?;
     client.create("/last", b"", PERSISTENT)?;

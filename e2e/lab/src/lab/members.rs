@@ -86,11 +86,11 @@ pub(crate) enum ReconfigMode {
 pub(crate) fn request(
     before: &Members,
     after: &Members,
-    way: ReconfigMode,
+    mode: ReconfigMode,
     from_config: i64,
 ) -> ReconfigRequest {
     let joined = |lines: Vec<&str>| (!lines.is_empty()).then(|| lines.join(","));
-    if way == ReconfigMode::Whole {
+    if mode == ReconfigMode::Whole {
         return ReconfigRequest {
             joining: None,
             leaving: None,
@@ -156,11 +156,11 @@ pub(crate) fn moving(before: &Members, after: &Members) -> Vec<u8> {
 ///
 /// # Errors
 /// Fails on a permanent error or a timeout, or if the membership is neither `before` nor `after`.
-pub(crate) fn bring(
+pub(crate) fn change_members(
     lab: &mut Lab,
     before: &Members,
     after: &Members,
-    way: ReconfigMode,
+    mode: ReconfigMode,
 ) -> Result<u32> {
     let moving = moving(before, after);
     let stay = before.keys().copied().filter(|id| !moving.contains(id));
@@ -184,7 +184,7 @@ pub(crate) fn bring(
                 asked += 1;
                 let is_conditional = asked % 2 == 1;
                 let from = if is_conditional { config.version } else { -1 };
-                match reconfigure(address, request(before, after, way, from)) {
+                match reconfigure(address, request(before, after, mode, from)) {
                     Ok(()) => continue,
                     Err(error) => match code(&error) {
                         Some(refused) if !TRANSIENT.contains(&refused) => {

@@ -93,7 +93,7 @@ impl PressureKind {
         }
     }
 
-    fn press(self, target: &Target, stop: &AtomicBool) -> u64 {
+    fn generate(self, target: &Target, stop: &AtomicBool) -> u64 {
         match self {
             Self::Silent => silent(target, stop),
             Self::Unread => unread(target, stop),
@@ -150,7 +150,7 @@ impl Pressure {
             for part in parts.iter().copied() {
                 let (target, stop) = (target.clone(), stop.clone());
                 let name = format!("{part:?}");
-                let work = move || part.press(&target, &stop);
+                let work = move || part.generate(&target, &stop);
                 threads.push((part, thread::Builder::new().name(name).spawn(work)?));
             }
         }
@@ -280,7 +280,7 @@ fn watches(target: &Target, stop: &AtomicBool) -> u64 {
         }
         n - before
     });
-    leave(client);
+    close_session(client);
     n
 }
 
@@ -349,12 +349,12 @@ fn writes(target: &Target, stop: &AtomicBool) -> u64 {
         client = None;
         0
     });
-    leave(client);
+    close_session(client);
     answered
 }
 
 /// Closes the client's session, so that the test need not wait for it to expire.
-fn leave(client: Option<Client>) {
+fn close_session(client: Option<Client>) {
     // Ignore the error if the server has already closed the connection.
     drop(client.map(Client::close));
 }

@@ -60,7 +60,7 @@ impl WellBehavedClients {
             let mut client = Client::connect(*address, SESSION)?;
             let path = client.create(&format!("/honest-{n}-"), b"0", EPHEMERAL_SEQUENTIAL)?;
             let stop = stop.clone();
-            let work = move || go_on(client, &path, &stop).with_context(|| path.clone());
+            let work = move || write_and_read(client, &path, &stop).with_context(|| path.clone());
             threads.push(thread::Builder::new().name("honest".into()).spawn(work)?);
         }
         Ok(Self { stop, threads })
@@ -95,7 +95,7 @@ impl WellBehavedClients {
     }
 }
 
-fn go_on(mut client: Client, path: &str, stop: &AtomicBool) -> Result<Vec<Duration>> {
+fn write_and_read(mut client: Client, path: &str, stop: &AtomicBool) -> Result<Vec<Duration>> {
     let mut took = Vec::new();
     for n in 1_u64.. {
         if stop.load(Ordering::Relaxed) {

@@ -9,7 +9,7 @@ use quorate_testkit::peers::Kind;
 use super::{Migration, disconnects};
 
 /// Exit code of a JVM that was stopped by SIGTERM.
-const JAVAS_END: i32 = 143;
+const JVM_SIGTERM_CODE: i32 = 143;
 
 impl Migration<'_> {
     /// Stops the server `id`, and starts the implementation `kind` on the same data directory.
@@ -19,7 +19,7 @@ impl Migration<'_> {
         let stopped = Instant::now();
         let was = ensemble.server(id)?.kind;
         let status = ensemble.server(id)?.terminate()?;
-        if !(status.success() || was == Kind::Apache && status.code() == Some(JAVAS_END)) {
+        if !(status.success() || was == Kind::Apache && status.code() == Some(JVM_SIGTERM_CODE)) {
             bail!("server {id} ended with {status}");
         }
         ensemble.server(id)?.become_kind(kind)?;

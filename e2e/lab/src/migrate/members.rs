@@ -8,7 +8,7 @@ use quorate_testkit::peers::{Ensemble, Kind, Settings};
 
 use super::{Migration, disconnects};
 use crate::lab::downtime::Cause;
-use crate::lab::members::{Members, ReconfigMode, bring, settled, start_joiner};
+use crate::lab::members::{Members, ReconfigMode, change_members, settled, start_joiner};
 
 /// Configures the first `count` servers as the initial members of the ensemble.
 pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Settings) -> Result<()> {
@@ -88,7 +88,7 @@ impl Migration<'_> {
 
     fn change(&mut self, before: &Members, after: &Members) -> Result<()> {
         let asked = Instant::now();
-        bring(self.lab, before, after, ReconfigMode::Incremental)?;
+        change_members(self.lab, before, after, ReconfigMode::Incremental)?;
         self.lab.wait_writes(1)?;
         self.longest = self.longest.max(asked.elapsed());
         settled(&mut self.lab.ensemble, after)?;

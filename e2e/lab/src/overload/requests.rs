@@ -23,7 +23,7 @@ pub(super) const ROOT: &str = "/o";
 pub(super) const LONGEST: usize = 1_040_000;
 
 /// Session timeout, also used as the reply timeout.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of requests that a connection pipelines before it reads the replies.
 const PIPELINE: usize = 1_000;
@@ -64,7 +64,7 @@ pub(super) fn login(name: &str) -> Request {
 }
 
 pub(super) fn connect(address: SocketAddr) -> Result<Client> {
-    Ok(Client::connect(address, PATIENCE)?)
+    Ok(Client::connect(address, TIMEOUT)?)
 }
 
 /// Pipelines requests, each of which must succeed.

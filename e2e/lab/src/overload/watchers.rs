@@ -12,7 +12,7 @@ use zk_wire::client::{ReplyHeader, Request};
 use zk_wire::jute::Reader;
 use zk_wire::{Stat, Xid};
 
-use super::requests::{LONGEST, PATIENCE, ROOT, Run};
+use super::requests::{LONGEST, ROOT, Run, TIMEOUT};
 use crate::limits::pressure::session;
 
 /// Number of watchers at scale 1.
@@ -29,7 +29,7 @@ const STAT_LEN: usize = 68;
 pub(super) fn herd_watchers(run: &mut Run) -> Result<()> {
     let (count, value) = (WATCHERS * run.scale, vec![b'x'; LONGEST]);
     let last_version = run.client.set(ROOT, &value)?.version + UPDATES;
-    let streams = (0..count).map(|_| session(run.leader, PATIENCE));
+    let streams = (0..count).map(|_| session(run.leader, TIMEOUT));
     let streams: Vec<TcpStream> = streams.collect::<io::Result<_>>()?;
     let (sender, reads) = mpsc::channel();
     let watchers = streams.into_iter().map(|stream| {
@@ -41,7 +41,7 @@ pub(super) fn herd_watchers(run: &mut Run) -> Result<()> {
         // Update the znode while half of the watchers are still reading, so that their unread replies
         // keep the old value in memory.
         for _ in 0..count / 2 {
-            reads.recv_timeout(PATIENCE).context("no watcher reads")?;
+            reads.recv_timeout(TIMEOUT).context("no watcher reads")?;
         }
         run.client.set(ROOT, &value)?;
     }
@@ -54,7 +54,7 @@ pub(super) fn herd_watchers(run: &mut Run) -> Result<()> {
 
 /// Reads the znode after each event until it has `last_version`, and reports each read.
 fn watch(mut stream: TcpStream, last_version: i32, reads: &Sender<()>) -> Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let get = Request::GetData {
         path: ROOT.to_owned(),
         watch: true,

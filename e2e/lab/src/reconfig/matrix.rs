@@ -13,8 +13,8 @@ use zk_wire::client::request::ReconfigRequest;
 
 use super::Summary;
 use crate::lab::members::{
-    Config, LIMIT, Members, NO_QUORUM, RECONFIG_SETTINGS, ReconfigMode, SETTLE, bring, code,
-    moving, reconfigure, request, settled, start_joiner,
+    Config, LIMIT, Members, NO_QUORUM, RECONFIG_SETTINGS, ReconfigMode, SETTLE, change_members,
+    code, moving, reconfigure, request, settled, start_joiner,
 };
 use crate::lab::{Lab, Mix};
 
@@ -26,7 +26,7 @@ const DEATHS_MAX_US: [usize; 3] = [1_000, 5_000, 30_000];
 const PAUSE: Duration = Duration::from_millis(4);
 
 /// Number of acknowledged writes to wait for after each change.
-const GOES_ON: u64 = 50;
+const WRITES_AFTER_CHANGE: u64 = 50;
 
 /// The BadVersion error: the request's config version is not the current one.
 const BAD_VERSION: i32 = -103;
@@ -277,9 +277,9 @@ impl Matrix<'_> {
         acknowledged.check(self.server(last)?.client_address())
     }
 
-    fn change(&mut self, what: &str, after: Members, way: ReconfigMode) -> Result<()> {
+    fn change(&mut self, what: &str, after: Members, mode: ReconfigMode) -> Result<()> {
         let leader = self.lab.ensemble.leader()?;
-        self.change_led(what, after, way, leader)
+        self.change_led(what, after, mode, leader)
     }
 
     /// Changes the membership to `after`, and checks that all members apply it and that writes continue.
@@ -288,7 +288,7 @@ impl Matrix<'_> {
         &mut self,
         what: &str,
         after: Members,
-        way: ReconfigMode,
+        mode: ReconfigMode,
         leader: u8,
     ) -> Result<()> {
         let began = Instant::now();
@@ -302,7 +302,7 @@ impl Matrix<'_> {
                 .with_context(|| format!("{what}: server {id} comes"))?;
         }
         let kind = self.server(leader)?.kind;
-        self.bring(&after, way, leader)
+        self.change_members(&after, mode, leader)
             .with_context(|| format!("{what}: {} leads, server {leader}", kind.name()))?;
         self.settled(&after)
             .with_context(|| format!("{what}: {} led, server {leader}", kind.name()))?;
@@ -311,7 +311,7 @@ impl Matrix<'_> {
             self.lab.terminate(id)?;
         }
         self.members = after;
-        self.goes_on().with_context(|| what.to_owned())?;
+        self.check_writes().with_context(|| what.to_owned())?;
         self.summary.changes += 1;
         let [apache, quorate] = &mut self.summary.led;
         *(if kind == Kind::Apache {
@@ -329,9 +329,9 @@ impl Matrix<'_> {
 
     /// Retries `reconfig` until the membership is `after`. In rounds with leader kills, the leader is
     /// killed during the first attempt.
-    fn bring(&mut self, after: &Members, way: ReconfigMode, leader: u8) -> Result<()> {
+    fn change_members(&mut self, after: &Members, mode: ReconfigMode, leader: u8) -> Result<()> {
         if self.loses {
-            let asked = request(&self.members, after, way, -1);
+            let asked = request(&self.members, after, mode, -1);
             let address = {
                 let id = self.anyone(&moving(&self.members, after))?;
                 self.server(id)?.client_address()
@@ -346,7 +346,7 @@ impl Matrix<'_> {
             // Ignore the result: the leader may have been killed before or after it committed the change.
             drop(ask.join());
         }
-        let asked = bring(self.lab, &self.members, after, way)?;
+        let asked = change_members(self.lab, &self.members, after, mode)?;
         self.summary.survived += u32::from(self.loses && asked == 0);
         Ok(())
     }
@@ -362,9 +362,9 @@ impl Matrix<'_> {
         Ok(())
     }
 
-    fn goes_on(&mut self) -> Result<()> {
+    fn check_writes(&mut self) -> Result<()> {
         if let Some(load) = self.lab.load() {
-            return load.wait_progress(GOES_ON, SETTLE);
+            return load.wait_progress(WRITES_AFTER_CHANGE, SETTLE);
         }
         let path = format!("/after-{}", self.summary.changes);
         let id = self.anyone(&[])?;

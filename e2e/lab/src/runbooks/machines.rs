@@ -23,7 +23,7 @@ const CLIENT_LIMIT: Duration = Duration::from_secs(20);
 const ELECTION_LIMIT: Duration = Duration::from_secs(40);
 
 /// Time for which a server must keep asking for `quorate accept-loss` before the test runs that command.
-const HESITATION: Duration = Duration::from_secs(3);
+const ACCEPT_LOSS_DELAY: Duration = Duration::from_secs(3);
 
 /// Pause between two polls. Each costs the servers a connection, and Apache a thread.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -132,7 +132,7 @@ impl Machines {
                 .or(Some(Instant::now()))
                 .filter(|_| !asking.is_empty());
             if let Some(machine) = asking.first()
-                && asked_at.is_some_and(|at| at.elapsed() > HESITATION)
+                && asked_at.is_some_and(|at| at.elapsed() > ACCEPT_LOSS_DELAY)
             {
                 self.accept_loss(*machine)?;
                 (since, asked_at) = (Instant::now(), None);

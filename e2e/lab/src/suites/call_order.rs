@@ -66,8 +66,8 @@ const DELAYS: [(&str, &str); 11] = [
 pub(super) fn check(progress: &Progress, kind: Kind) -> Result<()> {
     let server = kind.name();
     progress.say(format!("the rules of CallOrder.java on {server}"));
-    let place = SuiteWorkspace::new(kind)?;
-    let results = curator::run_late(progress, &place, &DELAYS)?;
+    let workspace = SuiteWorkspace::new(kind)?;
+    let results = curator::run_late(progress, &workspace, &DELAYS)?;
     let failures: Vec<String> = DELAYS
         .iter()
         .filter(|(test, _)| results.get(*test) != Some(&TestResult::Passed))
@@ -76,7 +76,7 @@ pub(super) fn check(progress: &Progress, kind: Kind) -> Result<()> {
     ensure!(
         failures.is_empty(),
         "with a slow client, these tests do not pass on {server}; the logs are in {}:\n{}",
-        place.keep().display(),
+        workspace.keep().display(),
         failures.join("\n")
     );
     Ok(())

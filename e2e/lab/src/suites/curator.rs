@@ -63,10 +63,10 @@ struct Shard {
 /// Fails if Java or the jars are unavailable, or the tests time out.
 pub fn run_recipes(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
-    run_jar(progress, place, RECIPES, Some(OWN), only)
+    run_jar(progress, workspace, RECIPES, Some(OWN), only)
 }
 
 /// Runs the tests of the framework, or those with the names in `only`.
@@ -75,21 +75,21 @@ pub fn run_recipes(
 /// As [`run_recipes`].
 pub fn run_framework(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
-    run_jar(progress, place, FRAMEWORK, None, only)
+    run_jar(progress, workspace, FRAMEWORK, None, only)
 }
 
 fn run_jar(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     jar: &str,
     extra_class: Option<&str>,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
     let jars = jars(progress, "curator")?;
-    let class_path = compile(&jars, place)?;
+    let class_path = compile(&jars, workspace)?;
     let selected = match only {
         None => {
             let mut names = test_classes(&jars.join(jar))?;
@@ -110,7 +110,7 @@ fn run_jar(
             .collect(),
         late: None,
     });
-    run_parts(progress, place, &class_path, &dealt.collect::<Vec<_>>())
+    run_parts(progress, workspace, &class_path, &dealt.collect::<Vec<_>>())
 }
 
 /// Runs each of `tests` in its own JVM. Each entry is a test name and the `Late.java` argument that lists the methods to delay.
@@ -119,10 +119,10 @@ fn run_jar(
 /// As [`run_recipes`].
 pub fn run_late(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     tests: &[(&str, &str)],
 ) -> Result<TestResults> {
-    let class_path = compile(&jars(progress, "curator")?, place)?;
+    let class_path = compile(&jars(progress, "curator")?, workspace)?;
     let mut all = TestResults::new();
     for at_once in tests.chunks(PARTS) {
         let parts = at_once.iter().map(|(test, late)| Shard {
@@ -131,7 +131,7 @@ pub fn run_late(
         });
         all.extend(run_parts(
             progress,
-            place,
+            workspace,
             &class_path,
             &parts.collect::<Vec<_>>(),
         )?);
@@ -142,7 +142,7 @@ pub fn run_late(
 /// Runs all shards in parallel, and merges their results.
 fn run_parts(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     class_path: &OsStr,
     parts: &[Shard],
 ) -> Result<TestResults> {
@@ -151,7 +151,7 @@ fn run_parts(
             .iter()
             .enumerate()
             .map(|(n, part)| {
-                scope.spawn(move || run_part(progress, place, class_path, n + 1, part))
+                scope.spawn(move || run_part(progress, workspace, class_path, n + 1, part))
             })
             .collect();
         let mut all = TestResults::new();
@@ -171,14 +171,14 @@ fn method(name: &str) -> [String; 2] {
 
 fn run_part(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     class_path: &OsStr,
     number: usize,
     part: &Shard,
 ) -> Result<TestResults> {
-    let home = place.path().join(format!("servers-{number}"));
+    let home = workspace.path().join(format!("servers-{number}"));
     fs::create_dir_all(&home)?;
-    let reports = place.path().join(format!("reports-{number}"));
+    let reports = workspace.path().join(format!("reports-{number}"));
     // Remove the reports of an earlier run, so that they cannot be mistaken for this run's.
     if reports.exists() {
         fs::remove_dir_all(&reports)?;
@@ -192,7 +192,7 @@ fn run_part(
         .args([AWAIT_CONFIG, CALL_ORDER].map(|agent| format!("-javaagent:{agent}.jar")))
         .args(["-Xmx768m", "-XX:+UseSerialGC"])
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
-        .arg(format!("-Dsuite.server={}", place.server().display()))
+        .arg(format!("-Dsuite.server={}", workspace.server().display()))
         .arg(format!("-Dsuite.home={}", home.display()))
         .arg(format!(
             "-Dsuite.ports={}",
@@ -206,17 +206,17 @@ fn run_part(
         .args(["--config", TEST_LIMIT])
         .arg(format!("--reports-dir={}", reports.display()))
         .args(&part.selected)
-        .current_dir(place.path());
+        .current_dir(workspace.path());
     let what = format!("Curator's tests, part {number}");
     let log = format!("curator-{number}.log");
-    let log = place.run(progress, &what, &mut command, &log, LIMIT)?;
+    let log = workspace.run(progress, &what, &mut command, &log, LIMIT)?;
     let xml = reports.join("TEST-junit-jupiter.xml");
     junit::results(&report(&xml, &log)?, BETWEEN)
 }
 
 /// Compiles this project's Java classes and agents, and returns a class path with them and Curator's jars.
-fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
-    let classes = place.path().join("classes");
+fn compile(jars: &Path, workspace: &SuiteWorkspace) -> Result<OsString> {
+    let classes = workspace.path().join("classes");
     let services = classes.join("META-INF/services");
     fs::create_dir_all(&services)?;
     fs::write(services.join(LISTENERS), CALL_ORDER)?;
@@ -235,7 +235,7 @@ fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
     )
     .context("cannot compile the servers for Curator's tests (is a JDK installed?)")?;
     for agent in [LATE, AWAIT_CONFIG, CALL_ORDER] {
-        let manifest = place.path().join(format!("{agent}.mf"));
+        let manifest = workspace.path().join(format!("{agent}.mf"));
         fs::write(&manifest, format!("Premain-Class: {agent}\n"))?;
         let jar = manifest.with_extension("jar");
         shell::run(Command::new("jar").arg("cfm").args([jar, manifest]))?;

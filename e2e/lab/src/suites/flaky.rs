@@ -94,12 +94,12 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
         Suite::Curator.name(),
         kind.name()
     ));
-    let place = SuiteWorkspace::new(kind)?;
+    let workspace = SuiteWorkspace::new(kind)?;
     let mut open: Vec<&Flaky> = FLAKY.iter().collect();
     let mut results = TestResults::new();
     for _ in 0..LATE_TRIES {
         let tests: Vec<_> = open.iter().map(|flaky| (flaky.test, flaky.late)).collect();
-        results = curator::run_late(progress, &place, &tests)?;
+        results = curator::run_late(progress, &workspace, &tests)?;
         let fails = |flaky: &&Flaky| {
             results
                 .get(flaky.test)

@@ -48,11 +48,11 @@ const DATES: [(&str, &str); 2] = [
 /// Fails if Go or the module is unavailable, or the tests time out.
 pub fn run(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
     let go = go_compiler::locate()?;
-    let copy = copy_of_module(&go, place.path())?;
+    let copy = copy_of_module(&go, workspace.path())?;
     let mut command = Command::new(&go);
     command
         .args(["test", "-count=1", "-json", "-timeout"])
@@ -71,9 +71,9 @@ pub fn run(
         .current_dir(&copy)
         .env("GOFLAGS", "-mod=mod")
         .env("ZOOKEEPER_BIN_PATH", sources("go"))
-        .env("SUITE_SERVER", place.server())
+        .env("SUITE_SERVER", workspace.server())
         .env("ZK_VERSION", apache::VERSION);
-    let log = place.run(
+    let log = workspace.run(
         progress,
         "the Go client's tests",
         &mut command,
@@ -89,7 +89,7 @@ pub fn run(
     Ok(results)
 }
 
-fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
+fn copy_of_module(go: &Path, workspace: &Path) -> Result<PathBuf> {
     let answer = shell::run(
         Command::new(go)
             .args(["mod", "download", "-json", MODULE])
@@ -99,7 +99,7 @@ fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
     let answer: Value = serde_json::from_str(&answer)?;
     let from = answer.get("Dir").and_then(Value::as_str);
     let from = Path::new(from.context("go named no directory")?);
-    let copy = place.join("zk");
+    let copy = workspace.join("zk");
     if copy.exists() {
         return Ok(copy);
     }

@@ -39,11 +39,11 @@ const CLUSTER_PORTS: u16 = 30;
 /// Fails if Python or the packages are unavailable, or the tests time out.
 pub fn run(
     progress: &Progress,
-    place: &SuiteWorkspace,
+    workspace: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
     let (python, sources_of_kazoo) = prepare(progress)?;
-    let xml = place.path().join("kazoo.xml");
+    let xml = workspace.path().join("kazoo.xml");
     let realm = Realm::start()?;
     let mut path = OsString::from(sources("kazoo"));
     path.push(":");
@@ -60,18 +60,18 @@ pub fn run(
         .current_dir(&sources_of_kazoo)
         .env("PATH", path)
         .env("PYTHONDONTWRITEBYTECODE", "1")
-        .env("TMPDIR", place.path())
-        .env("SUITE_SERVER", place.server())
+        .env("TMPDIR", workspace.path())
+        .env("SUITE_SERVER", workspace.server())
         .env("ZOOKEEPER_VERSION", apache::VERSION)
         // kazoo requires this variable, although the server script sets its own class path.
-        .env("ZOOKEEPER_CLASSPATH", place.path())
+        .env("ZOOKEEPER_CLASSPATH", workspace.path())
         .env("ZOOKEEPER_PORT_OFFSET", free_ports()?.to_string());
     realm.show(&mut command);
     match only {
         None => drop(command.arg("kazoo/tests")),
         Some(names) => drop(command.args(names.iter().filter_map(|name| node_id(name)))),
     }
-    let log = place.run(progress, "kazoo's tests", &mut command, "kazoo.log", LIMIT)?;
+    let log = workspace.run(progress, "kazoo's tests", &mut command, "kazoo.log", LIMIT)?;
     junit::results(&report(&xml, &log)?, "::")
 }
 

@@ -32,14 +32,14 @@ impl SuiteWorkspace {
     /// Fails if the server under test is not available.
     pub fn new(kind: Kind) -> Result<Self> {
         let directory = tempfile::Builder::new().prefix("suite-").tempdir()?;
-        let place = Self { kind, directory };
+        let workspace = Self { kind, directory };
         let script = match kind {
             Kind::Apache => apache_script()?,
             Kind::Quorate => format!("exec '{}' serve \"$1\"\n", quorate::binary()?.display()),
         };
-        fs::write(place.server(), format!("#!/bin/sh\n{script}"))?;
-        fs::set_permissions(place.server(), fs::Permissions::from_mode(0o755))?;
-        Ok(place)
+        fs::write(workspace.server(), format!("#!/bin/sh\n{script}"))?;
+        fs::set_permissions(workspace.server(), fs::Permissions::from_mode(0o755))?;
+        Ok(workspace)
     }
 
     /// The path of the script that starts a server. It takes the configuration file as its argument, and system

@@ -15,7 +15,7 @@ use super::script::{Step, print};
 use super::shrink::{self, ShrunkScript};
 
 /// Interval between reports of the request rate.
-const TELL_INTERVAL: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Parameters of a twin test with random scripts.
 #[derive(Debug, Clone)]
@@ -157,7 +157,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
             // Start fresh servers, so that the diverged state is not reported as another difference.
             pair = Pair::start(plan.kinds, servers, &settings)?;
         }
-        if reported.elapsed() > TELL_INTERVAL {
+        if reported.elapsed() > REPORT_INTERVAL {
             reported = Instant::now();
             progress.say(reported_rate(done, scripts, began));
         }

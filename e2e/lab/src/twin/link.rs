@@ -116,7 +116,7 @@ impl Link {
     ///
     /// # Errors
     /// Fails on an I/O error. A connection reset counts as a close, not as an error.
-    pub fn hear(&mut self, limit: Duration) -> Result<FrameReadResult> {
+    pub fn receive(&mut self, limit: Duration) -> Result<FrameReadResult> {
         let until = Instant::now() + limit;
         loop {
             if let Some(frame) = self.take_frame() {

@@ -21,7 +21,7 @@ const BURST_MAX: usize = 48;
 const CONNS: u8 = 4;
 
 /// Connection number of an additional short-lived connection.
-const GUEST: u8 = 8;
+const EXTRA_CONN: u8 = 8;
 
 const GOOD_PATHS: [&str; 18] = [
     "@",
@@ -142,7 +142,7 @@ const MIX: [(usize, i32); 27] = [
 
 /// Whether Apache's replies to the requests that follow `request` in a burst depend on timing. After a setACL, they may use the
 /// old or the new ACL. After a multi that fails on a null in an ACL, they may or may not see its partial changes.
-fn leaves_to_chance(request: &Request) -> bool {
+fn makes_later_replies_racy(request: &Request) -> bool {
     let has_null = |field: &Field| matches!(field, Field::Acl(acl) if acl.has_null());
     let falls = |field: &Field| {
         let Field::Ops(ops) = field else {
@@ -174,7 +174,7 @@ impl ScriptGenerator {
     pub fn script(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for conn in 0..CONNS {
-            steps.push(Step::Open(conn, self.place(), ConnectParams::default()));
+            steps.push(Step::Open(conn, self.target(), ConnectParams::default()));
         }
         steps.push(Step::Send(0, vec![ops::make("@", b"", 0)]));
         if self.one_in(3) {
@@ -208,25 +208,25 @@ impl ScriptGenerator {
             }
             1 | 2 => {
                 steps.push(Step::Drop(conn));
-                self.come_back(conn, steps);
+                self.reconnect(conn, steps);
             }
             3 => {
                 // Resume the session while its connection is still open, which makes the server close the old connection.
                 if !self.ensemble {
-                    self.come_back(conn, steps);
+                    self.reconnect(conn, steps);
                 }
             }
             4 => {
                 let mut requests = self.burst(6);
                 requests.push(ops::close());
                 steps.push(Step::Send(conn, requests));
-                steps.push(Step::Open(conn, self.place(), ConnectParams::default()));
+                steps.push(Step::Open(conn, self.target(), ConnectParams::default()));
             }
             5 => {
-                steps.push(Step::Send(conn, vec![self.closer()]));
-                self.come_back(conn, steps);
+                steps.push(Step::Send(conn, vec![self.closing_request()]));
+                self.reconnect(conn, steps);
             }
-            6 => self.guest(steps),
+            6 => self.odd_connection(steps),
             _ => {
                 let most = match self.random.below(3) {
                     0 => 2,
@@ -239,12 +239,12 @@ impl ScriptGenerator {
         }
     }
 
-    fn come_back(&mut self, conn: u8, steps: &mut Vec<Step>) {
+    fn reconnect(&mut self, conn: u8, steps: &mut Vec<Step>) {
         let hello = ConnectParams {
             session: Session::Of(conn),
             ..ConnectParams::default()
         };
-        steps.push(Step::Open(conn, self.place(), hello));
+        steps.push(Step::Open(conn, self.target(), hello));
         if self.one_in(2) {
             let (scheme, data) = self.pick(&AUTHS);
             steps.push(Step::Send(conn, vec![ops::auth(scheme, data.to_vec())]));
@@ -260,7 +260,7 @@ impl ScriptGenerator {
     }
 
     /// Adds a short-lived connection with an unusual or invalid connect request.
-    fn guest(&mut self, steps: &mut Vec<Step>) {
+    fn odd_connection(&mut self, steps: &mut Vec<Step>) {
         let plain = ConnectParams::default();
         let hello = match self.random.below(6) {
             0 => ConnectParams {
@@ -292,8 +292,8 @@ impl ScriptGenerator {
                 ..plain
             },
         };
-        steps.push(Step::Open(GUEST, self.place(), hello));
-        steps.push(Step::Send(GUEST, {
+        steps.push(Step::Open(EXTRA_CONN, self.target(), hello));
+        steps.push(Step::Send(EXTRA_CONN, {
             let mut requests = self.burst(3);
             requests.push(ops::close());
             requests
@@ -301,7 +301,7 @@ impl ScriptGenerator {
     }
 
     /// Returns a request that makes the server close the connection.
-    fn closer(&mut self) -> Request {
+    fn closing_request(&mut self) -> Request {
         match self.random.below(7) {
             0 => ops::auth("world", b"anyone"),
             1 => ops::auth("digest", ()),
@@ -318,7 +318,7 @@ impl ScriptGenerator {
         let mut burst = Vec::with_capacity(length);
         for _ in 0..length {
             burst.push(self.one());
-            if burst.last().is_some_and(leaves_to_chance) {
+            if burst.last().is_some_and(makes_later_replies_racy) {
                 break;
             }
         }
@@ -558,7 +558,7 @@ impl ScriptGenerator {
         self.pick(&[-1, -1, -1, -1, 0, 0, 1, 2, 3, -2, i32::MAX])
     }
 
-    fn place(&mut self) -> ConnectTarget {
+    fn target(&mut self) -> ConnectTarget {
         self.pick(&[
             ConnectTarget::Leader,
             ConnectTarget::Follower,

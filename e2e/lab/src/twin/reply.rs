@@ -70,7 +70,7 @@ impl Normalizer {
         if id == 0 {
             return Value::Number(0);
         }
-        let index = match self.sessions.iter().position(|known| *known == id) {
+        let index = match self.sessions.iter().position(|seen| *seen == id) {
             Some(index) => index,
             None => {
                 self.sessions.push(id);
@@ -82,7 +82,7 @@ impl Normalizer {
 
     /// Normalizes an `ephemeralOwner` to the placeholder of its session. An unknown id is kept unchanged.
     fn owner(&self, id: i64) -> Value {
-        match self.sessions.iter().position(|known| *known == id) {
+        match self.sessions.iter().position(|seen| *seen == id) {
             Some(index) => Value::Mapped(format!("session {index}")),
             None => Value::Number(id),
         }
@@ -203,41 +203,41 @@ impl<'a> Cursor<'a> {
 }
 
 /// Decodes the body of a successful reply to `op`, and appends its fields to `out`.
-pub fn body(op: i32, cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) {
+pub fn body(op: i32, cursor: &mut Cursor<'_>, normalizer: &mut Normalizer, out: &mut Vec<Field>) {
     // A truncated body yields fewer fields, which the comparison detects.
-    let _read_whole: Option<()> = read_body(op, cursor, known, out);
+    let _read_whole: Option<()> = read_body(op, cursor, normalizer, out);
 }
 
 fn read_body(
     op: i32,
     cursor: &mut Cursor<'_>,
-    known: &mut Normalizer,
+    normalizer: &mut Normalizer,
     out: &mut Vec<Field>,
 ) -> Option<()> {
     match op {
         op::CREATE | op::SYNC => out.push(("path", Value::Bytes(cursor.bytes()?))),
         op::CREATE2 | op::CREATE_CONTAINER | op::CREATE_TTL => {
             out.push(("path", Value::Bytes(cursor.bytes()?)));
-            stat(cursor, known, out)?;
+            stat(cursor, normalizer, out)?;
         }
-        op::EXISTS | op::SET_DATA | op::SET_ACL => stat(cursor, known, out)?,
+        op::EXISTS | op::SET_DATA | op::SET_ACL => stat(cursor, normalizer, out)?,
         op::GET_DATA | op::RECONFIG => {
-            let data = cursor.bytes()?.map(|data| known.without_ports(data));
+            let data = cursor.bytes()?.map(|data| normalizer.without_ports(data));
             out.push(("data", Value::Bytes(data)));
-            stat(cursor, known, out)?;
+            stat(cursor, normalizer, out)?;
         }
         op::GET_ACL => {
             acls(cursor, out)?;
-            stat(cursor, known, out)?;
+            stat(cursor, normalizer, out)?;
         }
         op::GET_CHILDREN | op::GET_EPHEMERALS => out.push(("names", sorted(cursor)?)),
         op::GET_CHILDREN2 => {
             out.push(("names", sorted(cursor)?));
-            stat(cursor, known, out)?;
+            stat(cursor, normalizer, out)?;
         }
         op::COUNT | op::ADD_WATCH => out.push(("number", Value::Number(cursor.int()?.into()))),
         op::WHO_AM_I => identities(cursor, out)?,
-        op::MULTI | op::MULTI_READ => entries(cursor, known, out)?,
+        op::MULTI | op::MULTI_READ => entries(cursor, normalizer, out)?,
         op::SASL => out.push(("token", Value::Bytes(cursor.bytes()?))),
         _ => {}
     }
@@ -252,21 +252,21 @@ fn sorted(cursor: &mut Cursor<'_>) -> Option<Value> {
     Some(Value::List(list))
 }
 
-fn stat(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) -> Option<()> {
+fn stat(cursor: &mut Cursor<'_>, normalizer: &mut Normalizer, out: &mut Vec<Field>) -> Option<()> {
     let (created, modified) = (cursor.long()?, cursor.long()?);
     let (ctime, mtime) = (cursor.long()?, cursor.long()?);
-    out.push(("czxid", known.zxid(created)));
-    out.push(("mzxid", known.zxid(modified)));
-    out.push(("ctime", known.time(created, ctime)));
-    out.push(("mtime", known.time(modified, mtime)));
+    out.push(("czxid", normalizer.zxid(created)));
+    out.push(("mzxid", normalizer.zxid(modified)));
+    out.push(("ctime", normalizer.time(created, ctime)));
+    out.push(("mtime", normalizer.time(modified, mtime)));
     for name in ["version", "cversion", "aversion"] {
         out.push((name, Value::Number(cursor.int()?.into())));
     }
-    out.push(("ephemeralOwner", known.owner(cursor.long()?)));
+    out.push(("ephemeralOwner", normalizer.owner(cursor.long()?)));
     for name in ["dataLength", "numChildren"] {
         out.push((name, Value::Number(cursor.int()?.into())));
     }
-    out.push(("pzxid", known.zxid(cursor.long()?)));
+    out.push(("pzxid", normalizer.zxid(cursor.long()?)));
     Some(())
 }
 
@@ -311,7 +311,11 @@ fn identities(cursor: &mut Cursor<'_>, out: &mut Vec<Field>) -> Option<()> {
     Some(())
 }
 
-fn entries(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) -> Option<()> {
+fn entries(
+    cursor: &mut Cursor<'_>,
+    normalizer: &mut Normalizer,
+    out: &mut Vec<Field>,
+) -> Option<()> {
     loop {
         let kind = cursor.int()?;
         let done = cursor.byte()?;
@@ -324,21 +328,21 @@ fn entries(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>
         }
         match kind {
             -1 => out.push(("code", Value::Number(cursor.int()?.into()))),
-            kind => read_body(kind, cursor, known, out)?,
+            kind => read_body(kind, cursor, normalizer, out)?,
         }
     }
 }
 
 /// Decodes a reply into fields: its header, its body, and any trailing bytes.
-pub fn reply(op: i32, frame: &[u8], known: &mut Normalizer) -> Vec<Field> {
+pub fn reply(op: i32, frame: &[u8], normalizer: &mut Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(16);
     if let (Some(xid), Some(zxid), Some(error)) = (cursor.int(), cursor.long(), cursor.int()) {
         out.push(("xid", Value::Number(xid.into())));
-        out.push(("zxid", known.zxid(zxid)));
+        out.push(("zxid", normalizer.zxid(zxid)));
         out.push(("err", Value::Number(error.into())));
         if error == 0 || (matches!(op, op::SASL | op::MULTI_READ) && !cursor.rest().is_empty()) {
-            body(op, &mut cursor, known, &mut out);
+            body(op, &mut cursor, normalizer, &mut out);
         }
     }
     rest(&cursor, &mut out);
@@ -346,12 +350,12 @@ pub fn reply(op: i32, frame: &[u8], known: &mut Normalizer) -> Vec<Field> {
 }
 
 /// Decodes a watch event into fields.
-pub fn event(frame: &[u8], known: &Normalizer) -> Vec<Field> {
+pub fn event(frame: &[u8], normalizer: &Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(6);
     let mut read = || -> Option<()> {
         let _xid: i32 = cursor.int()?;
-        out.push(("zxid", known.zxid(cursor.long()?)));
+        out.push(("zxid", normalizer.zxid(cursor.long()?)));
         out.push(("err", Value::Number(cursor.int()?.into())));
         out.push(("type", Value::Number(cursor.int()?.into())));
         out.push(("state", Value::Number(cursor.int()?.into())));

@@ -40,12 +40,12 @@ pub fn shrink(pair: &mut Pair, mut steps: Vec<Step>) -> Result<Option<ShrunkScri
     steps.truncate(difference.at + 1);
     loop {
         let before = steps.clone();
-        if let Some(found) = fewer(pair, &mut steps, until, &mut split_steps)? {
+        if let Some(found) = remove_chunks(pair, &mut steps, until, &mut split_steps)? {
             difference = found;
         }
         for index in 0..steps.len() {
             let mut split = |steps: &[Step]| split_requests(steps, index);
-            if let Some(found) = fewer(pair, &mut steps, until, &mut split)? {
+            if let Some(found) = remove_chunks(pair, &mut steps, until, &mut split)? {
                 difference = found;
             }
         }
@@ -98,7 +98,7 @@ fn split_requests(steps: &[Step], index: usize) -> Parts {
 }
 
 /// Delta debugging: tries to remove ever smaller chunks of the script, and keeps each removal after which a difference remains.
-fn fewer(
+fn remove_chunks(
     pair: &mut Pair,
     steps: &mut Vec<Step>,
     until: Instant,

@@ -35,7 +35,7 @@ const UNTIL_LIMIT: Duration = Duration::from_secs(30);
 const UNTIL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Time for which the `srvr` output must stay unchanged to count as stable.
-const STANDS: Duration = Duration::from_millis(300);
+const STABLE_TIME: Duration = Duration::from_millis(300);
 
 /// Lengths of a connect response, without and with the trailing `readOnly` flag.
 const GREETING_LENGTHS: [usize; 2] = [36, 37];
@@ -58,7 +58,7 @@ struct Conn {
 struct SavedSession {
     id: i64,
     password: Vec<u8>,
-    place: ConnectTarget,
+    target: ConnectTarget,
 }
 
 /// One of the two sets of servers in the twin test, with its connections and sessions.
@@ -68,7 +68,7 @@ pub struct Side {
     ensemble: bool,
     prefix: String,
     /// Normalizes the responses of this side.
-    pub known: Normalizer,
+    pub normalizer: Normalizer,
     /// The newest zxid that any server has reported, relative to the start of the script.
     newest: i64,
     conns: BTreeMap<u8, Conn>,
@@ -81,13 +81,13 @@ impl Side {
     pub fn new(
         addresses: BTreeMap<ConnectTarget, SocketAddr>,
         ensemble: bool,
-        known: Normalizer,
+        normalizer: Normalizer,
     ) -> Self {
         Self {
             addresses,
             ensemble,
             prefix: String::new(),
-            known,
+            normalizer,
             newest: 0,
             conns: BTreeMap::new(),
             sessions: BTreeMap::new(),
@@ -105,7 +105,7 @@ impl Side {
             Some(zxid) => zxid,
             None => stable_zxid(address)?,
         };
-        self.known.rebase(base);
+        self.normalizer.rebase(base);
         self.newest = 0;
         Ok(())
     }
@@ -124,7 +124,7 @@ impl Side {
             link.send(&request.encode(request.xid.unwrap_or_default(), self.frame()));
         }
         let mut last = None;
-        while let FrameReadResult::Frame(frame) = link.hear(ANSWER_LIMIT)? {
+        while let FrameReadResult::Frame(frame) = link.receive(ANSWER_LIMIT)? {
             let mut cursor = Cursor::new(&frame);
             // Use only the replies with xid 1 or 2. The connect response starts with the protocol version 0, so it is skipped.
             if let (Some(1 | 2), Some(zxid)) = (cursor.int(), cursor.long()) {
@@ -146,10 +146,10 @@ impl Side {
                 ..ConnectParams::default()
             };
             let bytes = self.greeting(&hello);
-            let mut link = Link::open(self.address(kept.place)?)?;
+            let mut link = Link::open(self.address(kept.target)?)?;
             link.send(&bytes);
             link.send(&Request::new(op::CLOSE, Vec::new()).encode(1, self.frame()));
-            while let FrameReadResult::Frame(_) = link.hear(ANSWER_LIMIT)? {}
+            while let FrameReadResult::Frame(_) = link.receive(ANSWER_LIMIT)? {}
             drop((slot, kept));
         }
         Ok(())
@@ -160,20 +160,20 @@ impl Side {
         self.addresses = addresses;
     }
 
-    fn address(&self, place: ConnectTarget) -> Result<SocketAddr> {
-        let address = self.addresses.get(&place).copied();
-        address.with_context(|| format!("no server for {place:?}"))
+    fn address(&self, target: ConnectTarget) -> Result<SocketAddr> {
+        let address = self.addresses.get(&target).copied();
+        address.with_context(|| format!("no server for {target:?}"))
     }
 
     fn frame(&self) -> Frame<'_> {
         Frame {
             prefix: &self.prefix,
-            base: self.known.base,
+            base: self.normalizer.base,
         }
     }
 
-    fn connect(&mut self, conn: u8, place: ConnectTarget, tls: Option<&str>) -> Result<&mut Conn> {
-        let address = self.address(place)?;
+    fn connect(&mut self, conn: u8, target: ConnectTarget, tls: Option<&str>) -> Result<&mut Conn> {
+        let address = self.address(target)?;
         let link = match tls {
             None => Link::open(address)?,
             Some(name) => Link::open_tls(address, tls_files::config(name)?)?,
@@ -194,15 +194,15 @@ impl Side {
     /// When a server cannot be reached.
     pub fn begin(&mut self, step: &Step) -> Result<()> {
         match step {
-            Step::Open(conn, place, hello) => {
+            Step::Open(conn, target, hello) => {
                 let bytes = self.greeting(hello);
                 self.conns.remove(conn);
-                let conn = self.connect(*conn, *place, hello.tls.as_deref())?;
+                let conn = self.connect(*conn, *target, hello.tls.as_deref())?;
                 conn.link.send(&bytes);
             }
-            Step::Tcp(conn, place) => {
+            Step::Tcp(conn, target) => {
                 self.conns.remove(conn);
-                self.connect(*conn, *place, None)?;
+                self.connect(*conn, *target, None)?;
             }
             Step::Send(conn, requests) => self.send(*conn, requests),
             Step::Raw(conn, bytes) => {
@@ -222,7 +222,7 @@ impl Side {
     fn send(&mut self, conn: u8, requests: &[Request]) {
         let frame = Frame {
             prefix: &self.prefix,
-            base: self.known.base,
+            base: self.normalizer.base,
         };
         let Some(conn) = self.conns.get_mut(&conn) else {
             return;
@@ -250,14 +250,14 @@ impl Side {
     pub fn answer(&mut self, step: &Step) -> Result<Transcript> {
         let mut out = Vec::new();
         match step {
-            Step::Open(conn, place, _) => self.greeted(*conn, *place, &mut out)?,
+            Step::Open(conn, target, _) => self.greeted(*conn, *target, &mut out)?,
             Step::Send(conn, requests) => {
                 let closing = requests.iter().any(Request::may_close);
-                self.hear(*conn, closing, &mut out)?;
+                self.receive(*conn, closing, &mut out)?;
             }
-            Step::Raw(conn, _) => self.hear(*conn, true, &mut out)?,
-            Step::Word(place, word) => {
-                let mut link = Link::open(self.address(*place)?)?;
+            Step::Raw(conn, _) => self.receive(*conn, true, &mut out)?,
+            Step::Word(target, word) => {
+                let mut link = Link::open(self.address(*target)?)?;
                 link.send(word);
                 out.push((0, text(&mut link)?));
             }
@@ -300,7 +300,7 @@ impl Side {
             for number in others {
                 let waits = |conn: &Conn| conn.greeted && !conn.awaiting.is_empty();
                 if Some(number) != own && self.conns.get(&number).is_some_and(waits) {
-                    self.hear(number, false, out)?;
+                    self.receive(number, false, out)?;
                 }
             }
         }
@@ -333,15 +333,15 @@ impl Side {
             }
             let bytes = conn.barrier(true);
             conn.link.send(&bytes);
-            let mut heard = Vec::new();
-            self.hear(number, false, &mut heard)?;
-            out.splice(at..=at, heard);
+            let mut received = Vec::new();
+            self.receive(number, false, &mut received)?;
+            out.splice(at..=at, received);
         }
         Ok(())
     }
 
     /// Reads a connection's frames into `out`, until the reply to the barrier ping, a close or a timeout.
-    fn hear(&mut self, number: u8, may_close: bool, out: &mut Transcript) -> Result<()> {
+    fn receive(&mut self, number: u8, may_close: bool, out: &mut Transcript) -> Result<()> {
         let Some(conn) = self.conns.get_mut(&number) else {
             out.push((number, TranscriptEntry::Closed(Vec::new())));
             return Ok(());
@@ -349,8 +349,8 @@ impl Side {
         let mut limit = if may_close { CLOSE_LIMIT } else { ANSWER_LIMIT };
         let mut has_barrier = !may_close;
         loop {
-            match conn.link.hear(limit)? {
-                FrameReadResult::Frame(frame) => match conn.item(&frame, &mut self.known) {
+            match conn.link.receive(limit)? {
+                FrameReadResult::Frame(frame) => match conn.item(&frame, &mut self.normalizer) {
                     Some(TranscriptEntry::Applied(zxid)) => {
                         out.push((number, TranscriptEntry::Applied(zxid)));
                         return Ok(());
@@ -392,13 +392,13 @@ impl Side {
     ) -> Result<()> {
         let until = Instant::now() + UNTIL_LIMIT;
         loop {
-            let mut heard = Vec::new();
+            let mut received = Vec::new();
             // Use a fixed xid, so that the number of polls does not affect the xids of later requests.
             self.send(number, &[request.clone().xid(UNTIL_XID)]);
-            self.hear(number, request.may_close(), &mut heard)?;
+            self.receive(number, request.may_close(), &mut received)?;
             let wanted = Value::Number(error.into());
             let mut reached = false;
-            for (number, item) in heard {
+            for (number, item) in received {
                 if let TranscriptEntry::Reply(_, fields) = &item {
                     reached |= fields.contains(&("err", wanted.clone()));
                 } else if !matches!(item, TranscriptEntry::Applied(_)) {
@@ -419,10 +419,10 @@ impl Side {
 
     /// Reads the reply to a SASL request, and returns its token. The transcript gets the token without its random part.
     fn token(&mut self, number: u8, out: &mut Transcript) -> Result<Vec<u8>> {
-        let mut heard = Vec::new();
-        self.hear(number, true, &mut heard)?;
+        let mut received = Vec::new();
+        self.receive(number, true, &mut received)?;
         let mut token = Vec::new();
-        for (number, mut item) in heard {
+        for (number, mut item) in received {
             if let TranscriptEntry::Reply(op::SASL, fields) = &mut item
                 && let Some(("token", Value::Bytes(Some(bytes)))) = fields.last()
             {
@@ -454,7 +454,7 @@ impl Conn {
     }
 
     /// Decodes a frame into a transcript entry. Returns `None` for the reply to a barrier sync.
-    fn item(&mut self, frame: &[u8], known: &mut Normalizer) -> Option<TranscriptEntry> {
+    fn item(&mut self, frame: &[u8], normalizer: &mut Normalizer) -> Option<TranscriptEntry> {
         let mut cursor = Cursor::new(frame);
         let (Some(xid), Some(_zxid)) = (cursor.int(), cursor.long()) else {
             return Some(TranscriptEntry::Stray(frame.to_vec()));
@@ -465,7 +465,7 @@ impl Conn {
             .position(|(awaited, _)| *awaited == xid);
         let Some(position) = position else {
             return Some(match xid {
-                -1 => TranscriptEntry::Event(reply::event(frame, known)),
+                -1 => TranscriptEntry::Event(reply::event(frame, normalizer)),
                 _ => TranscriptEntry::Stray(frame.to_vec()),
             });
         };
@@ -473,13 +473,16 @@ impl Conn {
         match op {
             BARRIER_SYNC => None,
             BARRIER => {
-                let fields = reply::reply(op::PING, frame, known);
+                let fields = reply::reply(op::PING, frame, normalizer);
                 let zxid = fields.into_iter().nth(1);
                 Some(TranscriptEntry::Applied(
                     zxid.map_or(Value::Number(-1), |(_, v)| v),
                 ))
             }
-            op => Some(TranscriptEntry::Reply(op, reply::reply(op, frame, known))),
+            op => Some(TranscriptEntry::Reply(
+                op,
+                reply::reply(op, frame, normalizer),
+            )),
         }
     }
 }
@@ -507,7 +510,7 @@ fn stable_zxid(address: SocketAddr) -> Result<i64> {
         if last.replace(zxid) != Some(zxid) {
             since = Instant::now();
         }
-        if since.elapsed() > STANDS {
+        if since.elapsed() > STABLE_TIME {
             return Ok(zxid);
         }
         std::thread::sleep(UNTIL_PAUSE);
@@ -516,7 +519,7 @@ fn stable_zxid(address: SocketAddr) -> Result<i64> {
 
 /// Reads a plain-text response until the server closes the connection.
 fn text(link: &mut Link) -> Result<TranscriptEntry> {
-    Ok(match link.hear(ANSWER_LIMIT)? {
+    Ok(match link.receive(ANSWER_LIMIT)? {
         FrameReadResult::Closed(text) => TranscriptEntry::Text(text),
         FrameReadResult::Frame(frame) => TranscriptEntry::Stray(frame),
         FrameReadResult::Silence => TranscriptEntry::Silence,

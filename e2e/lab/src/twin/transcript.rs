@@ -84,8 +84,8 @@ pub(super) fn sort_closes(out: &mut Transcript) {
 
 /// Formats a transcript entry and its connection number as one line.
 #[must_use]
-pub fn print(heard: &(u8, TranscriptEntry)) -> String {
-    let (conn, item) = heard;
+pub fn print(received: &(u8, TranscriptEntry)) -> String {
+    let (conn, item) = received;
     let text = match item {
         TranscriptEntry::Greeting(fields) => format!("greeting {}", reply::print(fields)),
         TranscriptEntry::Reply(op, fields) => {

@@ -325,40 +325,42 @@ fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()> {
-    let mut place = PodFixture::new()?;
-    place.formed()?;
-    place.write(1, "/formed")?;
+    let mut fixture = PodFixture::new()?;
+    fixture.formed()?;
+    fixture.write(1, "/formed")?;
 
     // Start a fourth server that is not in the member list, and add it with a reconfiguration.
-    let list = place.list(&[1, 2, 3]);
-    place.start(&[4], &list)?;
-    let four = place.pod(4)?;
+    let list = fixture.list(&[1, 2, 3]);
+    fixture.start(&[4], &list)?;
+    let four = fixture.pod(4)?;
     four.wait_status("a server that joins", joins)?;
     ensure!(four.mode()? == "follower");
     let (line, version) = (four.line(), four.version()?);
     let wrong = json!({"fromVersion": "77", "joining": [line]});
-    let (code, answer) = place.pod(1)?.reconfig(&wrong)?;
+    let (code, answer) = fixture.pod(1)?.reconfig(&wrong)?;
     let error = field(&answer, "error").as_str().unwrap_or_default();
     ensure!(
         code == 409 && error.starts_with("BadVersion: "),
         "{code} {answer}"
     );
-    let (code, _) = place.pod(1)?.reconfig(&json!({"joining": ["nonsense"]}))?;
+    let (code, _) = fixture
+        .pod(1)?
+        .reconfig(&json!({"joining": ["nonsense"]}))?;
     ensure!(code == 400);
     let change = json!({"fromVersion": version, "joining": [line], "leaving": []});
-    let (code, answer) = place.pod(1)?.reconfig(&change)?;
+    let (code, answer) = fixture.pod(1)?.reconfig(&change)?;
     let members = field(&answer, "members").as_array().map(Vec::len);
     ensure!(code == 200 && members == Some(4), "{code} {answer}");
     let added = |s: &Value| {
         field(s, "joining") == false
             && field(field(s, "config"), "version") == field(&answer, "version")
     };
-    place.pod(4)?.wait_status("a member", added)?;
+    fixture.pod(4)?.wait_status("a member", added)?;
 
     // Remove server 2 while it is down, so that it misses the change.
-    place.kill(&[2])?;
-    place.wait_serving(&[1, 3, 4])?;
-    let (code, answer) = place.pod(4)?.reconfig(&json!({"leaving": [2]}))?;
+    fixture.kill(&[2])?;
+    fixture.wait_serving(&[1, 3, 4])?;
+    let (code, answer) = fixture.pod(4)?.reconfig(&json!({"leaving": [2]}))?;
     ensure!(code == 200, "{code} {answer}");
     let version = field(&answer, "version")
         .as_str()
@@ -366,77 +368,77 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
         .to_owned();
     let newer = format!(
         "{}\nquorate.members.version={version}",
-        place.list(&[1, 3, 4])
+        fixture.list(&[1, 3, 4])
     );
-    place.write(4, "/without-2")?;
-    place.start(&[2], &newer)?;
-    let status = place.pod(2)?.wait_status("a server that joins", joins)?;
+    fixture.write(4, "/without-2")?;
+    fixture.start(&[2], &newer)?;
+    let status = fixture.pod(2)?.wait_status("a server that joins", joins)?;
     ensure!(
         field(field(&status, "config"), "version") == version.as_str(),
         "{status}"
     );
-    place.has(2, "/without-2")?;
+    fixture.has(2, "/without-2")?;
 
     // Wipe the disk of server 3. It must not vote until a leader has synchronized it, and must vote afterwards.
-    place.kill(&[3])?;
-    fs::remove_dir_all(place.pod(3)?.data())?;
-    place.start(&[3], &newer)?;
-    place.wait_serving(&[3])?;
-    let log = fs::read_to_string(place.pod(3)?.home.join("server.log"))?;
+    fixture.kill(&[3])?;
+    fs::remove_dir_all(fixture.pod(3)?.data())?;
+    fixture.start(&[3], &newer)?;
+    fixture.wait_serving(&[3])?;
+    let log = fs::read_to_string(fixture.pod(3)?.home.join("server.log"))?;
     let last = log.rsplit("the data directory is empty").next();
     let said = last.unwrap_or_default();
     ensure!(said.contains("may have lost data"), "{said}");
-    ensure!(field(&place.pod(3)?.status()?, "history") == "whole");
-    place.has(3, "/formed")?;
-    place.kill(&[1])?;
-    place.wait_serving(&[3, 4])?;
-    place.write(3, "/without-1")?;
+    ensure!(field(&fixture.pod(3)?.status()?, "history") == "whole");
+    fixture.has(3, "/formed")?;
+    fixture.kill(&[1])?;
+    fixture.wait_serving(&[3, 4])?;
+    fixture.write(3, "/without-1")?;
     // One of three voters and a non-member that is joining must not form a quorum.
-    place.kill(&[4])?;
-    place.wait_ended(&[2, 3])?;
-    place.watch_idle(&[2, 3], WATCHED)
+    fixture.kill(&[4])?;
+    fixture.wait_ended(&[2, 3])?;
+    fixture.watch_idle(&[2, 3], WATCHED)
 }
 
 #[test]
 fn removed_majority_restarted_on_old_data_cannot_form_quorum() -> Result<()> {
-    let mut place = PodFixture::new()?;
-    place.formed()?;
-    place.write(1, "/of-three")?;
-    place.kill(&[1, 2, 3])?;
-    let old = [(2, place.copy_of(2)?), (3, place.copy_of(3)?)];
-    let list = place.list(&[1, 2, 3]);
-    place.start(&[1, 2, 3], &list)?;
-    place.wait_serving(&[1, 2, 3])?;
-    let (code, answer) = place.pod(1)?.reconfig(&json!({"leaving": [2, 3]}))?;
+    let mut fixture = PodFixture::new()?;
+    fixture.formed()?;
+    fixture.write(1, "/of-three")?;
+    fixture.kill(&[1, 2, 3])?;
+    let old = [(2, fixture.copy_of(2)?), (3, fixture.copy_of(3)?)];
+    let list = fixture.list(&[1, 2, 3]);
+    fixture.start(&[1, 2, 3], &list)?;
+    fixture.wait_serving(&[1, 2, 3])?;
+    let (code, answer) = fixture.pod(1)?.reconfig(&json!({"leaving": [2, 3]}))?;
     // If the leader is among the removed servers, the response can be lost (504) although the change commits.
     ensure!([200, 504].contains(&code), "{code} {answer}");
     let one = |s: &Value| {
         field(field(s, "config"), "voters") == &json!([1]) && field(s, "role") == "leader"
     };
-    place.pod(1)?.wait_status("a leader of one", one)?;
-    let version = place.pod(1)?.version()?;
-    place.write(1, "/of-one")?;
-    place.kill(&[1, 2, 3])?;
+    fixture.pod(1)?.wait_status("a leader of one", one)?;
+    let version = fixture.pod(1)?.version()?;
+    fixture.write(1, "/of-one")?;
+    fixture.kill(&[1, 2, 3])?;
 
     for (id, disk) in &old {
-        place.put(*id, disk)?;
+        fixture.put(*id, disk)?;
     }
-    let newer = format!("{}\nquorate.members.version={version}", place.list(&[1]));
-    place.start(&[2, 3], &newer)?;
-    place.watch_idle(&[2, 3], WATCHED)?;
-    place.start(&[1], &newer)?;
+    let newer = format!("{}\nquorate.members.version={version}", fixture.list(&[1]));
+    fixture.start(&[2, 3], &newer)?;
+    fixture.watch_idle(&[2, 3], WATCHED)?;
+    fixture.start(&[1], &newer)?;
     for id in [2, 3] {
-        place.pod(id)?.wait_status("a server that joins", joins)?;
-        place.has(id, "/of-one")?;
+        fixture.pod(id)?.wait_status("a server that joins", joins)?;
+        fixture.has(id, "/of-one")?;
     }
-    ensure!(place.pod(1)?.mode()? == "leader");
+    ensure!(fixture.pod(1)?.mode()? == "leader");
     // Once server 1, the only voter, is down, the two removed servers must stop serving although their data is current.
-    place.kill(&[1])?;
+    fixture.kill(&[1])?;
     for id in [2, 3] {
         wait_for("the end of the lead", START_LIMIT, || {
-            let mode = place.pod(id).and_then(|pod| pod.mode());
+            let mode = fixture.pod(id).and_then(|pod| pod.mode());
             mode.map_or(Ok(()), Err)
         })?;
     }
-    place.watch_idle(&[2, 3], WATCHED)
+    fixture.watch_idle(&[2, 3], WATCHED)
 }

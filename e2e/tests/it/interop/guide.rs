@@ -22,7 +22,7 @@ use self::probe::ServerProbe;
 use self::shared::SharedFixtures;
 
 /// Timeout for a server to start serving, start an election, or exit.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STARTUP_LIMIT: Duration = Duration::from_secs(60);
 
 /// Timeout for a running server to give the expected response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
@@ -33,19 +33,19 @@ const AT_ONCE: usize = 4;
 /// Starts a server in `home` with an example configuration.
 fn start(
     kind: Kind,
-    form: &ConfigExample,
+    example: &ConfigExample,
     home: &Path,
     shared: &SharedFixtures,
 ) -> Result<(Process, ServerProbe)> {
-    shared.lay_stores(home)?;
+    shared.copy_key_stores(home)?;
     let mut here = Localizer::new(home);
-    let mut text = here.text(form.text)?;
+    let mut text = here.text(example.text)?;
     text.push_str(&format!("admin.serverPort={}\n", ports::free()?));
     if !text.contains("admin.enableServer") {
         text.push_str("admin.enableServer=false\n");
     }
     let mut members = text.clone();
-    for (file, lines) in form.files {
+    for (file, lines) in example.files {
         let lines = here.text(lines)?;
         let file = home.join(file.trim_start_matches('/'));
         fs::create_dir_all(file.parent().context("a file in no directory")?)?;
@@ -54,14 +54,14 @@ fn start(
     }
     let properties = properties::parse(&text);
     let data = properties.iter().find(|p| p.key == "dataDir");
-    if let (Some(id), Some(data)) = (form.id, data) {
+    if let (Some(id), Some(data)) = (example.id, data) {
         let data = home.join(&data.value);
         fs::create_dir_all(&data)?;
         fs::write(data.join("myid"), id.to_string())?;
     }
     let config = home.join("zoo.cfg");
     fs::write(&config, &text)?;
-    let flags: Vec<String> = form.flags.iter().map(|flag| here.paths(flag)).collect();
+    let flags: Vec<String> = example.flags.iter().map(|flag| here.paths(flag)).collect();
     let mut command = match kind {
         Kind::Apache => apache::command(&config, &flags)?,
         Kind::Quorate => quorate::command(&config, &flags)?,
@@ -69,32 +69,32 @@ fn start(
     let (name, options) = shared.java_options();
     command.env(name, options).current_dir(home);
     let log = home.join("log");
-    let doors = ServerProbe::of(&text, &members, form.id.unwrap_or_default(), &log)?;
-    Ok((Process::start(&mut command, &log)?, doors))
+    let probe = ServerProbe::of(&text, &members, example.id.unwrap_or_default(), &log)?;
+    Ok((Process::start(&mut command, &log)?, probe))
 }
 
 /// Waits until the server serves, is in leader election, or has exited.
-fn outcome(process: &mut Process, doors: &ServerProbe) -> Result<Outcome> {
-    let outcome = wait_for("a server", PATIENCE, || match process.ended() {
+fn outcome(process: &mut Process, probe: &ServerProbe) -> Result<Outcome> {
+    let outcome = wait_for("a server", STARTUP_LIMIT, || match process.ended() {
         Ok(Some(status)) => Ok(Outcome::Ends(status.code())),
-        Ok(None) => doors.shows(),
+        Ok(None) => probe.startup_outcome(),
         Err(e) => Err(e.to_string()),
     });
     outcome.with_context(|| process.log_tail())
 }
 
-fn check(kind: Kind, form: &ConfigExample, shared: &SharedFixtures) -> Result<()> {
+fn check(kind: Kind, example: &ConfigExample, shared: &SharedFixtures) -> Result<()> {
     let home = tempfile::tempdir()?;
-    let (mut process, doors) = start(kind, form, home.path(), shared)?;
-    let outcome = outcome(&mut process, &doors)?;
+    let (mut process, probe) = start(kind, example, home.path(), shared)?;
+    let outcome = outcome(&mut process, &probe)?;
     let said = process.said()?;
     let expected = match kind {
-        Kind::Apache => form.apache.unwrap_or(form.outcome),
-        Kind::Quorate => form.outcome,
+        Kind::Apache => example.apache.unwrap_or(example.outcome),
+        Kind::Quorate => example.outcome,
     };
     ensure!(outcome == expected, "{outcome:?}, not {expected:?}: {said}");
-    for (ask, part) in form.answers {
-        wait_for("an answer", ANSWER_LIMIT, || match doors.answer(*ask) {
+    for (ask, part) in example.answers {
+        wait_for("an answer", ANSWER_LIMIT, || match probe.answer(*ask) {
             Ok(answer) if answer.contains(part) => Ok(()),
             Ok(answer) => Err(format!("{ask:?} has no {part:?}: {answer}")),
             Err(e) => Err(format!("{ask:?}: {e:#}")),
@@ -102,8 +102,8 @@ fn check(kind: Kind, form: &ConfigExample, shared: &SharedFixtures) -> Result<()
         .with_context(|| said.clone())?;
     }
     let expected = match kind {
-        Kind::Apache => form.warnings.0,
-        Kind::Quorate => form.warnings.1,
+        Kind::Apache => example.warnings.0,
+        Kind::Quorate => example.warnings.1,
     };
     // For Quorate, consider only warnings about `zoo.cfg`, because it may also warn of a slow disk.
     // Apache always warns of many things.
@@ -124,14 +124,14 @@ fn check(kind: Kind, form: &ConfigExample, shared: &SharedFixtures) -> Result<()
 fn example_configs_from_apache_guides_behave_same_on_apache_and_quorate() -> Result<()> {
     let shared = SharedFixtures::prepare()?;
     let tries: Vec<(Kind, &ConfigExample)> = examples::all()
-        .flat_map(|form| [(Kind::Apache, form), (Kind::Quorate, form)])
+        .flat_map(|example| [(Kind::Apache, example), (Kind::Quorate, example)])
         .collect();
     let next = AtomicUsize::new(0);
     let work = || {
         let mut wrong = Vec::new();
-        while let Some((kind, form)) = tries.get(next.fetch_add(1, Ordering::Relaxed)) {
-            if let Err(e) = check(*kind, form, &shared) {
-                let (kind, from, text) = (kind.name(), form.from, form.text);
+        while let Some((kind, example)) = tries.get(next.fetch_add(1, Ordering::Relaxed)) {
+            if let Err(e) = check(*kind, example, &shared) {
+                let (kind, from, text) = (kind.name(), example.from, example.text);
                 wrong.push(format!("{kind}, {from}: {e:#}\n{text}"));
             }
         }

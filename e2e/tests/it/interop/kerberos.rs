@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use quorate_testkit::peers::kdc::{Clock, Kdc};
 use quorate_testkit::peers::{Ensemble, Kind, Settings, programs, wait_for};
 
-use super::turns;
+use super::cycle_leaders;
 
 const REALM: &str = "EXAMPLE.COM";
 
@@ -211,7 +211,7 @@ fn apache_and_quorate_peers_authenticate_with_kerberos_and_reject_non_members() 
     let mut ensemble = Ensemble::configured(&kinds, &settings)?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    turns(&mut ensemble, "turn")?;
+    cycle_leaders(&mut ensemble, "turn")?;
 
     // Server 3 must not be able to join with the service principal of another host, or with a user principal.
     for name in ["zkquorum/elsewhere", "eve"] {

@@ -106,7 +106,7 @@ fn leader_and_follower_export_apache_metrics_under_same_names() -> Result<()> {
 }
 
 /// Creates znodes in four top-level namespaces, of which one has a hard quota and one a soft quota.
-fn plant(client: &mut Client) -> Result<()> {
+fn create_namespaces(client: &mut Client) -> Result<()> {
     const HARD: &str = "/zookeeper/quota/limited";
     const SOFT: &str = "/zookeeper/quota/soft";
     const LIMITS: &str = "count=-1,bytes=-1=;byteHardLimit=20;countHardLimit=2";
@@ -133,7 +133,7 @@ fn plant(client: &mut Client) -> Result<()> {
 }
 
 /// Reads and writes in the test namespaces, including requests that fail, and deletes the namespace `/gone`.
-fn use_all(client: &mut Client) -> Result<()> {
+fn use_namespaces(client: &mut Client) -> Result<()> {
     for path in ["/limited/two", "/limited/three"] {
         let refused = client.create(path, b"", PERSISTENT).is_err();
         ensure!(refused, "{path} is over the quota");
@@ -175,8 +175,8 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
     let mut alone = Ensemble::start(kind, 1, &settings)?;
     let address = alone.server(1)?.client_address();
     let mut client = Client::connect(address, LIMIT)?;
-    plant(&mut client)?;
-    use_all(&mut client)?;
+    create_namespaces(&mut client)?;
+    use_namespaces(&mut client)?;
     client.close()?;
     // Poll, because Quorate updates its quota metrics only once a second.
     wait_for("the quotas", LIMIT, || {

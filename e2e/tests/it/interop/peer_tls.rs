@@ -13,7 +13,7 @@ use quorate_testkit::pki::Authority;
 use quorate_testkit::progress::Progress;
 use tempfile::TempDir;
 
-use super::{equal_trees, turns, write_some};
+use super::{cycle_leaders, equal_trees, write_some};
 
 const KINDS: [Kind; 3] = [Kind::Apache, Kind::Quorate, Kind::Quorate];
 
@@ -64,7 +64,7 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
     let mut ensemble = Ensemble::configured(&KINDS, &keys.settings(&["sslQuorum"]))?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    turns(&mut ensemble, "tls")?;
+    cycle_leaders(&mut ensemble, "tls")?;
 
     // A plaintext connection to the election port must get no response.
     let port = ensemble.server(2)?.ports.election;
@@ -86,7 +86,7 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
             .then_some(())
             .ok_or("not in the log".into())
     })?;
-    turns(&mut ensemble, "renewed")
+    cycle_leaders(&mut ensemble, "renewed")
 }
 
 /// Applies each settings change in `steps` with a rolling restart that begins with server `first`. Without an Apache
@@ -206,7 +206,7 @@ fn apache_and_quorate_peers_authenticate_with_digest_md5_and_reject_bad_login() 
     let mut ensemble = Ensemble::configured(&KINDS, &settings)?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    turns(&mut ensemble, "sasl")?;
+    cycle_leaders(&mut ensemble, "sasl")?;
 
     // A server with a wrong password must not be able to join, and the others must keep serving.
     ensemble.server(3)?.terminate()?;

@@ -28,11 +28,14 @@ fn settings(extra: &[&str], properties: &[&str]) -> Settings {
 }
 
 /// Runs a scenario on Apache and on Quorate, checks that the recorded results are equal, and returns them.
-fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Scenario>) -> Result<Scenario> {
+fn run_on_both(
+    settings: &Settings,
+    run: fn(&mut Ensemble) -> Result<Scenario>,
+) -> Result<Scenario> {
     let mut scenarios = Vec::new();
     for kind in [Kind::Apache, Kind::Quorate] {
         let mut ensemble = Ensemble::start(kind, 3, settings)?;
-        scenarios.push(tell(&mut ensemble)?);
+        scenarios.push(run(&mut ensemble)?);
     }
     let ours = scenarios.pop().unwrap_or_default();
     let theirs = scenarios.pop().unwrap_or_default();
@@ -174,7 +177,7 @@ fn local_session_upgrade_matches_apache() -> Result<()> {
         "localSessionsEnabled=true",
         "localSessionsUpgradingEnabled=true",
     ];
-    let scenario = same(&settings(&lines, &[]), local_scenario)?;
+    let scenario = run_on_both(&settings(&lines, &[]), local_scenario)?;
     for line in [
         "leader: a session costs 0 transactions",
         "elsewhere session refused",
@@ -193,7 +196,7 @@ fn local_session_upgrade_matches_apache() -> Result<()> {
 
 #[test]
 fn local_session_without_upgrading_is_refused_ephemerals_as_on_apache() -> Result<()> {
-    let scenario = same(
+    let scenario = run_on_both(
         &settings(&["localSessionsEnabled=true"], &[]),
         local_scenario,
     )?;
@@ -248,7 +251,7 @@ fn moved_scenario(ensemble: &mut Ensemble) -> Result<Scenario> {
 
 #[test]
 fn session_move_between_servers_matches_apache() -> Result<()> {
-    let scenario = same(&settings(&[], &[]), moved_scenario)?;
+    let scenario = run_on_both(&settings(&[], &[]), moved_scenario)?;
     ensure!(
         scenario.iter().any(|l| l == "old writes connection lost"),
         "{scenario:#?}"
@@ -344,7 +347,7 @@ fn read_only_mode_replies_match_apache() -> Result<()> {
         "localSessionsUpgradingEnabled=true",
     ];
     let settings = settings(&lines, &["readonlymode.enabled=true"]);
-    let scenario = same(&settings, read_only_scenario)?;
+    let scenario = run_on_both(&settings, read_only_scenario)?;
     for line in [
         "without asking connection lost",
         "read-only Some(true)",

@@ -29,7 +29,7 @@ impl Side {
             }
             Session::Stranger(id) => (*id, Some(Normalizer::password(*id))),
         };
-        let seen = hello.seen.map_or(0, |seen| seen + self.known.base);
+        let seen = hello.seen.map_or(0, |seen| seen + self.normalizer.base);
         let mut body = Vec::with_capacity(48);
         body.extend_from_slice(&hello.version.to_be_bytes());
         body.extend_from_slice(&seen.to_be_bytes());
@@ -58,32 +58,32 @@ impl Side {
     pub(super) fn greeted(
         &mut self,
         number: u8,
-        place: ConnectTarget,
+        target: ConnectTarget,
         out: &mut Transcript,
     ) -> Result<()> {
         let Some(conn) = self.conns.get_mut(&number) else {
             bail!("connection {number} was not opened");
         };
-        match conn.link.hear(ANSWER_LIMIT)? {
+        match conn.link.receive(ANSWER_LIMIT)? {
             FrameReadResult::Frame(frame) => {
                 conn.greeted = true;
-                let (item, session) = greeting(&frame, &mut self.known);
+                let (item, session) = greeting(&frame, &mut self.normalizer);
                 out.push((number, item));
                 match session {
                     Some((id, password)) => {
                         let kept = SavedSession {
                             id,
                             password,
-                            place,
+                            target,
                         };
                         self.sessions.insert(number, kept);
                         if self.ensemble {
                             let bytes = conn.barrier(true);
                             conn.link.send(&bytes);
-                            self.hear(number, false, out)?;
+                            self.receive(number, false, out)?;
                         }
                     }
-                    None => self.hear(number, true, out)?,
+                    None => self.receive(number, true, out)?,
                 }
             }
             FrameReadResult::Closed(rest) => {
@@ -97,10 +97,13 @@ impl Side {
 }
 
 /// Decodes a connect response. Also returns the session id and password, if a session was established.
-fn greeting(frame: &[u8], known: &mut Normalizer) -> (TranscriptEntry, Option<(i64, Vec<u8>)>) {
+fn greeting(
+    frame: &[u8],
+    normalizer: &mut Normalizer,
+) -> (TranscriptEntry, Option<(i64, Vec<u8>)>) {
     if !GREETING_LENGTHS.contains(&frame.len()) {
         return (
-            TranscriptEntry::Reply(BARRIER, reply::reply(BARRIER, frame, known)),
+            TranscriptEntry::Reply(BARRIER, reply::reply(BARRIER, frame, normalizer)),
             None,
         );
     }
@@ -111,7 +114,7 @@ fn greeting(frame: &[u8], known: &mut Normalizer) -> (TranscriptEntry, Option<(i
         fields.push(("version", Value::Number(cursor.int()?.into())));
         fields.push(("timeOut", Value::Number(cursor.int()?.into())));
         let id = cursor.long()?;
-        fields.push(("session", known.session(id)));
+        fields.push(("session", normalizer.session(id)));
         let password = cursor.bytes()??;
         let word = if id != 0 && password == Normalizer::password(id) {
             session = Some((id, password));

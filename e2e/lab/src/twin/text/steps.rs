@@ -11,7 +11,7 @@ use crate::twin::script::{
     ConnectParams, ConnectTarget, ExpectedDifference, Line, Login, Session, Step,
 };
 
-const PLACES: [(&str, ConnectTarget); 3] = [
+const TARGETS: [(&str, ConnectTarget); 3] = [
     ("leader", ConnectTarget::Leader),
     ("follower", ConnectTarget::Follower),
     ("other-follower", ConnectTarget::OtherFollower),
@@ -55,13 +55,15 @@ fn step(first: &str, below: &[&str]) -> Result<Step> {
     let step = match (conn, verb.as_str()) {
         (None, "word") => {
             let word = arguments.positional("word")?.bytes()?;
-            Step::Word(place(&mut arguments)?, word)
+            Step::Word(target(&mut arguments)?, word)
         }
         (None, "pause") => Step::Pause(arguments.positional("time")?.number()?),
         (None, "lose-quorum") => Step::LoseQuorum,
         (None, _) => bail!("there is no such step; one of a connection begins like `0> `"),
-        (Some(conn), "connect") => Step::Open(conn, place(&mut arguments)?, hello(&mut arguments)?),
-        (Some(conn), "tcp") => Step::Tcp(conn, place(&mut arguments)?),
+        (Some(conn), "connect") => {
+            Step::Open(conn, target(&mut arguments)?, hello(&mut arguments)?)
+        }
+        (Some(conn), "tcp") => Step::Tcp(conn, target(&mut arguments)?),
         (Some(conn), "disconnect") => Step::Drop(conn),
         (Some(conn), "raw") => Step::Raw(conn, arguments.positional("data")?.bytes()?),
         (Some(conn), "login") => Step::Login(conn, login(&mut arguments)?),
@@ -96,11 +98,11 @@ fn burst(lines: &[&str]) -> Result<Vec<Request>> {
     blocks.filter_map(<[_]>::split_first).map(request).collect()
 }
 
-fn place(arguments: &mut Arguments) -> Result<ConnectTarget> {
+fn target(arguments: &mut Arguments) -> Result<ConnectTarget> {
     let Some(at) = arguments.named("at") else {
         return Ok(ConnectTarget::Leader);
     };
-    let found = PLACES.into_iter().find(|(name, _)| at.is(name));
+    let found = TARGETS.into_iter().find(|(name, _)| at.is(name));
     Ok(found
         .context("at= is leader, follower or other-follower")?
         .1)
@@ -149,9 +151,9 @@ fn text(text: &str) -> String {
     print(text.as_bytes())
 }
 
-fn at(place: ConnectTarget) -> String {
-    let found = PLACES.into_iter().find(|(_, known)| *known == place);
-    let found = found.filter(|_| place != ConnectTarget::Leader);
+fn at(target: ConnectTarget) -> String {
+    let found = TARGETS.into_iter().find(|(_, known)| *known == target);
+    let found = found.filter(|_| target != ConnectTarget::Leader);
     option("at", found.map(|(name, _)| name))
 }
 
@@ -194,8 +196,8 @@ impl fmt::Display for ConnectParams {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Open(conn, place, hello) => write!(f, "{conn}> connect{}{hello}", at(*place)),
-            Self::Tcp(conn, place) => write!(f, "{conn}> tcp{}", at(*place)),
+            Self::Open(conn, target, hello) => write!(f, "{conn}> connect{}{hello}", at(*target)),
+            Self::Tcp(conn, target) => write!(f, "{conn}> tcp{}", at(*target)),
             Self::Send(conn, requests) => {
                 let start = format!("{conn}> ");
                 let lines: Vec<String> = requests.iter().map(ToString::to_string).collect();
@@ -204,7 +206,7 @@ impl fmt::Display for Step {
             }
             Self::Raw(conn, bytes) => write!(f, "{conn}> raw {}", print_hex(bytes)),
             Self::Drop(conn) => write!(f, "{conn}> disconnect"),
-            Self::Word(place, word) => write!(f, "word {}{}", print(word), at(*place)),
+            Self::Word(target, word) => write!(f, "word {}{}", print(word), at(*target)),
             Self::Until(conn, request, error) => write!(f, "{conn}> until {error} {request}"),
             Self::Login(conn, login) => write!(
                 f,

@@ -63,7 +63,7 @@ type Warnings = (&'static [&'static str], &'static [&'static str]);
 /// The warning with which Quorate lists the keys that apply only to the Java server.
 const FOR_JAVA: Warnings = (&[], &[": no effect in Quorate, ignored"]);
 
-const fn form(from: &'static str, outcome: Outcome, text: &'static str) -> ConfigExample {
+const fn example(from: &'static str, outcome: Outcome, text: &'static str) -> ConfigExample {
     ConfigExample {
         from,
         text,
@@ -80,12 +80,12 @@ const fn form(from: &'static str, outcome: Outcome, text: &'static str) -> Confi
 const fn member(from: &'static str, text: &'static str) -> ConfigExample {
     ConfigExample {
         id: Some(1),
-        ..form(from, Looks, text)
+        ..example(from, Looks, text)
     }
 }
 
 const fn refused(text: &'static str) -> ConfigExample {
-    form(
+    example(
         "zookeeperAdmin, configuration parameters",
         Ends(Some(2)),
         text,
@@ -94,7 +94,12 @@ const fn refused(text: &'static str) -> ConfigExample {
 
 /// Returns all example configurations.
 pub(super) fn all() -> impl Iterator<Item = &'static ConfigExample> {
-    let tables = [FORMS, addresses::FORMS, parameters::FORMS, stores::FORMS];
+    let tables = [
+        EXAMPLES,
+        addresses::EXAMPLES,
+        parameters::EXAMPLES,
+        stores::EXAMPLES,
+    ];
     tables.into_iter().flatten()
 }
 
@@ -102,8 +107,8 @@ pub(super) fn all() -> impl Iterator<Item = &'static ConfigExample> {
 pub(super) const TYPICAL: ConfigExample = stores::MEMBER_ALONE;
 
 /// The examples that appear in Apache's guides as complete configuration files.
-const FORMS: &[ConfigExample] = &[
-    form(
+const EXAMPLES: &[ConfigExample] = &[
+    example(
         "conf/zoo_sample.cfg",
         Serves,
         "# The number of milliseconds of each tick\ntickTime=2000\n\
@@ -113,13 +118,13 @@ const FORMS: &[ConfigExample] = &[
          # the directory where the snapshot is stored.\ndataDir=/tmp/zookeeper\n\
          # the port at which the clients will connect\nclientPort=2181\n#maxClientCnxns=60\n#\n",
     ),
-    form(
+    example(
         "conf/zoo_sample.cfg, its comments switched on",
         Serves,
         "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/tmp/zookeeper\nclientPort=2181\n\
          maxClientCnxns=60\nautopurge.snapRetainCount=3\nautopurge.purgeInterval=1\n",
     ),
-    form(
+    example(
         "zookeeperStarted, standalone",
         Serves,
         "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=2181\n",
@@ -166,7 +171,7 @@ const FORMS: &[ConfigExample] = &[
              dynamicConfigFile=/zookeeper/conf/zoo_replicated1.cfg.dynamic\n",
         )
     },
-    form(
+    example(
         "zookeeperReconfig, example 2",
         Ends(Some(2)),
         "tickTime=2000\ndataDir=/zookeeper/data/zookeeper1\ninitLimit=5\nsyncLimit=2\nclientPort=\n",
@@ -214,7 +219,7 @@ const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         warnings: (&["com.f.MyAuth"], &["com.f.MyAuth"]),
-        ..form(
+        ..example(
             "zookeeperProgrammers, pluggable authentication",
             Serves,
             "dataDir=/data\nclientPort=2181\nauthProvider.1=com.f.MyAuth\nauthProvider.2=com.f.MyAuth2\n",
@@ -222,7 +227,7 @@ const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         flags: &["zookeeper.datadir.autocreate=false"],
-        ..form(
+        ..example(
             "zookeeperAdmin, disabling data directory autocreation",
             Ends(Some(3)),
             "dataDir=/data\nclientPort=2181\n",
@@ -253,7 +258,7 @@ const FORMS: &[ConfigExample] = &[
                 "syncEnabled=false: ignored",
             ],
         ),
-        ..form(
+        ..example(
             "zookeeperAdmin, configuration parameters",
             Serves,
             "dataDir=/data\nclientPort=2181\nsnapCount=1\nautopurge.snapRetainCount=1\n\
@@ -267,7 +272,7 @@ const FORMS: &[ConfigExample] = &[
             &["is relative"],
             &["dataDir=data/zookeeper: this path is relative"],
         ),
-        ..form(
+        ..example(
             "zookeeperAdmin, dataDir",
             Serves,
             "dataDir=data/zookeeper\nclientPort=2181\n",

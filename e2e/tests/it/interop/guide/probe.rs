@@ -49,7 +49,7 @@ impl ServerProbe {
             let host: Ipv4Addr = own.host.parse()?;
             Ok((host, own.election_port).into())
         });
-        let mut doors = Self {
+        let mut probe = Self {
             log: log.to_owned(),
             properties: properties::parse(text),
             client: None,
@@ -57,8 +57,8 @@ impl ServerProbe {
             looks: own.is_some() && members.voters().count() > 1,
         };
         let of_line = of_line.map(|port| (Ipv4Addr::LOCALHOST, port).into());
-        doors.client = of_line.or_else(|| doors.port("clientPort"));
-        Ok(doors)
+        probe.client = of_line.or_else(|| probe.port("clientPort"));
+        Ok(probe)
     }
 
     /// The loopback address of the port that the `zoo.cfg` key `key` configures.
@@ -69,7 +69,7 @@ impl ServerProbe {
     }
 
     /// Returns the server's startup outcome, or an error while it is neither serving nor in leader election.
-    pub(super) fn shows(&self) -> Result<Outcome, String> {
+    pub(super) fn startup_outcome(&self) -> Result<Outcome, String> {
         if let Some(election) = self.election.filter(|_| self.looks) {
             let reached = TcpStream::connect_timeout(&election, DIAL_MAX);
             return reached

@@ -58,15 +58,15 @@ impl SharedFixtures {
     /// Runs an Apache server once to write a JVM class data archive, which halves the startup time of later servers.
     fn archive_classes(&self) -> Result<()> {
         let home = tempfile::tempdir()?;
-        let (mut process, doors) = start(Kind::Apache, &examples::TYPICAL, home.path(), self)?;
-        let outcome = outcome(&mut process, &doors)?;
+        let (mut process, probe) = start(Kind::Apache, &examples::TYPICAL, home.path(), self)?;
+        let outcome = outcome(&mut process, &probe)?;
         ensure!(outcome == Outcome::Serves, "{}", process.log_tail());
         process.terminate()?;
         Ok(())
     }
 
     /// Copies the key stores to the path below `home` that the example configurations use.
-    pub(super) fn lay_stores(&self, home: &Path) -> Result<()> {
+    pub(super) fn copy_key_stores(&self, home: &Path) -> Result<()> {
         let to = home.join(STORES);
         fs::create_dir_all(&to)?;
         for entry in fs::read_dir(self.directory.path())? {

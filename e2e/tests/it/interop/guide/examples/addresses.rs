@@ -4,12 +4,12 @@
 //! other's reachability on a system port.
 
 use super::Outcome::{Ends, Looks};
-use super::{ConfigExample, form, member};
+use super::{ConfigExample, example, member};
 
 /// The system property that Apache reads while parsing `server.N` lines. The key in `zoo.cfg` only takes effect later.
 const ENABLED: &[&str] = &["zookeeper.multiAddress.enabled=true"];
 
-pub(super) const FORMS: &[ConfigExample] = &[
+pub(super) const EXAMPLES: &[ConfigExample] = &[
     ConfigExample {
         apache: Some(Ends(Some(2))),
         ..member("zookeeperAdmin, cluster options: several addresses", ADMIN)
@@ -23,7 +23,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         id: Some(1),
-        ..form(
+        ..example(
             "zookeeperAdmin, cluster options: several addresses that are not enabled",
             Ends(Some(2)),
             "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=2181\ninitLimit=5\nsyncLimit=2\n\
@@ -34,7 +34,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         id: Some(1),
-        ..form(
+        ..example(
             "zookeeperAdmin, cluster options: the second port left out, which the brackets there seem to allow",
             Ends(Some(2)),
             "tickTime=2000\ndataDir=/var/lib/zookeeper\nclientPort=2181\ninitLimit=5\nsyncLimit=2\n\
@@ -48,7 +48,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         id: Some(2),
         flags: ENABLED,
-        ..form(
+        ..example(
             "zookeeperReconfig, several addresses, at the server with three",
             Looks,
             SHAPES,
@@ -57,7 +57,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         id: Some(4),
         flags: ENABLED,
-        ..form(
+        ..example(
             "zookeeperReconfig, several addresses, at the observer",
             Looks,
             SHAPES,

@@ -2,9 +2,9 @@
 
 use super::Outcome::{Ends, Serves};
 use super::ProbeQuery::{Log, Page, Word};
-use super::{ConfigExample, FOR_JAVA, form, member};
+use super::{ConfigExample, FOR_JAVA, example, member};
 
-pub(super) const FORMS: &[ConfigExample] = &[
+pub(super) const EXAMPLES: &[ConfigExample] = &[
     ConfigExample {
         answers: &[
             (Word("conf"), "maxClientCnxns=70"),
@@ -19,7 +19,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
                 ": no effect in Quorate, ignored",
             ],
         ),
-        ..form(
+        ..example(
             "zookeeperAdmin, advanced configuration",
             Serves,
             "tickTime=2000\ndataDir=/data\ndataLogDir=/logs\nclientPort=2181\nclientPortAddress=localhost\n\
@@ -101,7 +101,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
                 ": no effect in Quorate, ignored",
             ],
         ),
-        ..form(
+        ..example(
             "zookeeperAdmin, advanced configuration, performance tuning and debugging: system properties",
             Serves,
             "dataDir=/data\nclientPort=2181\n",
@@ -136,7 +136,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
                 "mntr is not executed because it is not in the whitelist.",
             ),
         ],
-        ..form(
+        ..example(
             "zookeeperAdmin, 4lw.commands.whitelist",
             Serves,
             "dataDir=/data\nclientPort=2181\n4lw.commands.whitelist=stat, ruok, conf, isro\n",
@@ -151,7 +151,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
                 "ruok is not executed because it is not in the whitelist.",
             ),
         ],
-        ..form(
+        ..example(
             "zookeeperAdmin, Read Only Mode Server",
             Serves,
             "dataDir=/data\nclientPort=2181\n",
@@ -163,7 +163,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
             "zookeeper.ensembleAuthName=one,two",
         ],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authentication options",
             Serves,
             "dataDir=/data\nclientPort=2181\nDigestAuthenticationProvider.enabled=true\n\
@@ -174,7 +174,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
              enforce.auth.enabled=true\nenforce.auth.schemes=digest,ip\n",
         )
     },
-    form(
+    example(
         "zookeeperAdmin, enforce.auth.schemes without the provider",
         Ends(Some(2)),
         "dataDir=/data\nclientPort=2181\nenforce.auth.enabled=true\nenforce.auth.schemes=sasl\n",
@@ -187,7 +187,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
         )],
         flags: &["java.security.auth.login.config=/path/to/jaas.conf"],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authProvider: SASL",
             Serves,
             "dataDir=/data\nclientPort=2181\n\
@@ -199,7 +199,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         flags: &["jute.maxbuffer=1048575"],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, unsafe options",
             Serves,
             "dataDir=/data\nclientPort=2181\nforceSync=yes\njute.maxbuffer.extrasize=1048575\nskipACL=yes\n\
@@ -216,7 +216,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         answers: &[(Page("admin.serverPort", "/orders/ruok"), " 200 ")],
-        ..form(
+        ..example(
             "zookeeperAdmin, AdminServer configuration",
             Serves,
             "dataDir=/data\nclientPort=2181\nadmin.enableServer=true\nadmin.serverAddress=0.0.0.0\n\
@@ -231,7 +231,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
             "\nznode_count",
         )],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "conf/zoo_sample.cfg, its metrics provider switched on",
             Serves,
             "dataDir=/data\nclientPort=2181\n\
@@ -246,7 +246,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
             "\nznode_count",
         )],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, metrics providers",
             Serves,
             "dataDir=/data\nclientPort=2181\n\
@@ -259,7 +259,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         answers: &[(Log, "operation=serverStart")],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAuditLogs",
             Serves,
             "dataDir=/data\nclientPort=2181\naudit.enable=true\n\

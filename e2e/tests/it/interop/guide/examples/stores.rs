@@ -2,7 +2,7 @@
 
 use super::Outcome::{Ends, Looks, Serves};
 use super::ProbeQuery::{Certificate, Page, PeerCertificate, Word};
-use super::{ConfigExample, FOR_JAVA, ProbeQuery, form, member};
+use super::{ConfigExample, FOR_JAVA, ProbeQuery, example, member};
 
 const OWN: &str = "subject=CN=zoo1";
 
@@ -18,7 +18,7 @@ pub(super) const MEMBER_ALONE: ConfigExample = ConfigExample {
     id: Some(1),
     answers: &[SECURE, AMONG_SERVERS],
     warnings: FOR_JAVA,
-    ..form(
+    ..example(
         "zookeeperAdmin, Quorum TLS and secureClientPort",
         Serves,
         "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\ninitLimit=5\nsyncLimit=2\n\
@@ -31,12 +31,12 @@ pub(super) const MEMBER_ALONE: ConfigExample = ConfigExample {
     )
 };
 
-pub(super) const FORMS: &[ConfigExample] = &[
+pub(super) const EXAMPLES: &[ConfigExample] = &[
     MEMBER_ALONE,
     ConfigExample {
         answers: &[SECURE, PLAIN],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, minimum configuration: clientPort and secureClientPort",
             Serves,
             "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\n\
@@ -55,7 +55,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
         ],
         answers: &[SECURE],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, minimum configuration: secureClientPort alone, stores by system properties",
             Serves,
             "dataDir=/data\nsecureClientPort=2281\n",
@@ -64,7 +64,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         answers: &[SECURE],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authentication options: files of passwords, which win",
             Serves,
             "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\n\
@@ -78,7 +78,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         answers: &[SECURE],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authentication options: PEM, and what TLS offers",
             Serves,
             "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\n\
@@ -94,7 +94,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         apache: Some(Serves),
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authentication options: another password than that of the store",
             Ends(Some(1)),
             "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\n\
@@ -105,7 +105,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         apache: Some(Serves),
-        ..form(
+        ..example(
             "zookeeperAdmin, minimum configuration: secureClientPort without stores",
             Ends(Some(2)),
             "dataDir=/data\nclientPort=2181\nsecureClientPort=2281\n\
@@ -115,7 +115,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     ConfigExample {
         answers: &[(Certificate("clientPort"), OWN), PLAIN],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, authentication options: client.portUnification",
             Serves,
             "dataDir=/data\nclientPort=2181\nclient.portUnification=true\nclient.certReload=true\n\
@@ -171,7 +171,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
         id: Some(1),
         answers: &[AMONG_SERVERS],
         warnings: FOR_JAVA,
-        ..form(
+        ..example(
             "zookeeperAdmin, upgrading without downtime: the last step, and what TLS offers",
             Looks,
             "dataDir=/data\nclientPort=2181\ninitLimit=5\nsyncLimit=2\n\
@@ -192,7 +192,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
             (Certificate("admin.serverPort"), OWN),
             (Page("admin.serverPort", "/commands/ruok"), " 200 "),
         ],
-        ..form(
+        ..example(
             "zookeeperAdmin, configuring AdminServer for SSL/TLS",
             Serves,
             "dataDir=/data\nclientPort=2181\nadmin.enableServer=true\nadmin.portUnification=true\n\
@@ -203,7 +203,7 @@ pub(super) const FORMS: &[ConfigExample] = &[
     },
     ConfigExample {
         answers: &[(Certificate("admin.serverPort"), OWN)],
-        ..form(
+        ..example(
             "zookeeperAdmin, AdminServer configuration: HTTPS only",
             Serves,
             "dataDir=/data\nclientPort=2181\nadmin.enableServer=true\nadmin.forceHttps=true\n\
