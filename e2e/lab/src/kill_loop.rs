@@ -42,7 +42,7 @@ pub struct Plan {
 /// names the directory that is kept for debugging.
 pub fn run(progress: &Progress, plan: Plan) -> Result<()> {
     progress.say(format!("kill loop: {plan:?}"));
-    // Frequent snapshots, so that kills interrupt them too.
+    // Take snapshots often, so that some kills interrupt a snapshot.
     let mut settings = Settings {
         extra: vec!["snapCount=2000".to_owned()],
         ..Settings::default()

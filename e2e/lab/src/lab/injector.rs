@@ -33,7 +33,7 @@ pub(crate) enum Cut {
     QuorumOut,
     ElectionIn,
     ElectionOut,
-    /// All packets, including those of clients.
+    /// Drops all packets of the faulty servers, including those to and from clients.
     Total,
 }
 

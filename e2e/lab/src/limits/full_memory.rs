@@ -138,7 +138,7 @@ impl LimitedEnsemble {
         Ok(self.ensemble.server(id)?.client_address())
     }
 
-    /// Starts the stopped servers, and checks that all are usable after `step`.
+    /// Starts the stopped servers, and checks that each serves a new client. `step` names the test step in messages.
     fn check(&mut self, progress: &Progress, step: &str) -> Result<()> {
         self.start().context(step.to_owned())?;
         let mut peaks = Vec::new();

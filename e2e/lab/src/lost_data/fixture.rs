@@ -23,7 +23,7 @@ use crate::lab::Lab;
 /// Session and reply timeout of the clients.
 pub(super) const CLIENT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Number of writes in one batch. They fill several disk blocks of a log.
+/// Number of writes in one batch, enough to fill several disk blocks of a log.
 const BATCH: usize = 60;
 
 /// The first zxid of epoch 2.

@@ -28,7 +28,7 @@ const ACCEPT_LOSS_DELAY: Duration = Duration::from_secs(3);
 /// Pause between two polls. Each costs the servers a connection, and Apache a thread.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The machines that must serve, and the number of children that they must have below each top-level znode.
+/// The expected result of a procedure: the machines that must serve, and the number of children of each top-level znode.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Expectation {
     pub(super) machines: Vec<u8>,

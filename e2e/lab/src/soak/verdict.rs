@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 /// same length fills the buffer of recent writes and the retained snapshots.
 const WINDOW_MINUTES: usize = 24;
 
-/// Warm-up and smallest window of the measures that do not depend on snapshots.
+/// The shorter warm-up and minimum window for descriptors and latency, which do not depend on the snapshot cycle.
 const SHORT_WARM_UP_MINUTES: usize = 2;
 const SHORT_WINDOW_MINUTES: usize = 4;
 

@@ -39,7 +39,7 @@ pub mod op {
     pub const CLOSE: i32 = -11;
 }
 
-/// An entry of an ACL; `None` is null.
+/// An ACL entry. A scheme or id of `None` is encoded as null.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     perms: i32,
