@@ -30,18 +30,18 @@ use anyhow::{Result, bail};
 /// Polling interval of `wait_for`.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Looks at a condition until it yields a value.
+/// Polls `check` until it returns `Ok`, and returns that value.
 ///
 /// # Errors
-/// When it does not within `limit`; the text carries the last reason that `look` gave.
+/// Fails after `limit`, with the last error of `check` in the message.
 pub fn wait_for<T>(
     what: &str,
     limit: Duration,
-    mut look: impl FnMut() -> std::result::Result<T, String>,
+    mut check: impl FnMut() -> std::result::Result<T, String>,
 ) -> Result<T> {
     let began = Instant::now();
     loop {
-        match look() {
+        match check() {
             Ok(value) => return Ok(value),
             Err(why) if began.elapsed() > limit => {
                 bail!("{what}: not within {:.1} s: {why}", limit.as_secs_f32())

@@ -31,8 +31,8 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 const SLOW_BYTES: usize = 100;
 const SLOW_PAUSE: Duration = Duration::from_millis(100);
 
-/// The keys of a Secret for the store at this address. With an endpoint and a key, nobody looks for credentials
-/// elsewhere.
+/// Returns the data of a Secret for the store at `address`. With an endpoint and a key, the S3 client looks up no other
+/// credentials.
 pub(super) fn credentials(address: SocketAddr, password: &str) -> Value {
     json!({
         "AWS_ENDPOINT": format!("http://{address}"),
@@ -57,7 +57,7 @@ pub(super) struct S3 {
     process: Option<Process>,
     disk: SmallDisk,
     home: TempDir,
-    behind: SocketAddr,
+    minio_address: SocketAddr,
     address: SocketAddr,
     relay: Arc<Relay>,
 }
@@ -69,30 +69,30 @@ struct Relay {
 }
 
 impl S3 {
-    /// Starts it on an address of this network namespace.
+    /// Starts MinIO behind a relay that listens on `here`, an address of the current network namespace.
     pub(super) fn start(here: IpAddr) -> Result<Self> {
         let home = tempfile::tempdir()?;
         let data = home.path().join("data");
         fs::create_dir(&data)?;
         let disk = SmallDisk::new(&data)?;
         fs::create_dir_all(data.join("store").join(BUCKET))?;
-        let behind = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
+        let minio_address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
         let listener = TcpListener::bind((here, 0))?;
         let mut store = Self {
             process: None,
             disk,
             home,
-            behind,
+            minio_address,
             address: listener.local_addr()?,
             relay: Arc::default(),
         };
         let relay = store.relay.clone();
-        thread::spawn(move || relay.serve(&listener, behind));
+        thread::spawn(move || relay.serve(&listener, minio_address));
         store.run(PASSWORD)?;
         Ok(store)
     }
 
-    /// What a Secret with credentials for it has.
+    /// Returns the data of a Secret with valid credentials for this store.
     pub(super) fn credentials(&self) -> Value {
         credentials(self.address, PASSWORD)
     }
@@ -116,20 +116,25 @@ impl S3 {
         Ok(())
     }
 
-    /// Starts the server anew.
+    /// Starts or restarts MinIO with this root password, and waits until it is healthy.
     fn run(&mut self, password: &str) -> Result<()> {
         self.process = None;
         let home = self.home.path();
         let mut command = Command::new(conda::MINIO.program()?);
         command
-            .args(["server", "--quiet", "--address", &self.behind.to_string()])
+            .args([
+                "server",
+                "--quiet",
+                "--address",
+                &self.minio_address.to_string(),
+            ])
             .arg(home.join("data/store"))
             .env("HOME", home)
             .envs([("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", password)])
             .envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
         let process = Process::start(&mut command, &home.join("minio.log"))?;
         let is_ready = || -> Result<()> {
-            plain_http::send(self.behind, "GET /minio/health/cluster", START_LIMIT)?.ok()?;
+            plain_http::send(self.minio_address, "GET /minio/health/cluster", START_LIMIT)?.ok()?;
             Ok(())
         };
         wait_for("MinIO", START_LIMIT, || {

@@ -29,7 +29,7 @@ pub fn save_snapshot(address: SocketAddr, limit: Duration) -> Result<()> {
         .map(drop)
 }
 
-/// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
+/// Requests a leadership transfer to `target`, or to a server of the leader's choice, and returns the response.
 ///
 /// # Errors
 /// When the server does not listen.
@@ -38,11 +38,11 @@ pub fn transfer(address: SocketAddr, target: Option<u8>) -> Result<String> {
     Ok(plain_http::send(address, &format!("POST /v1/leader/transfer{query}"), LIMIT)?.to_string())
 }
 
-/// Tells `leader` to transfer the leadership to `successor` until that one leads and serves. Who has just followed a
-/// new leader is not in sync yet and refuses, and a busy leader may not hear in time that it was done.
+/// Requests leadership transfers from `leader` until `successor` leads and serves. A request can fail, because a follower
+/// refuses until it is in sync with a new leader, and a busy leader may time out.
 ///
 /// # Errors
-/// When it does not within `limit`.
+/// Fails if `successor` does not lead within `limit`.
 pub fn transfer_leadership(
     leader: SocketAddr,
     id: u8,
@@ -59,7 +59,7 @@ pub fn transfer_leadership(
     })
 }
 
-/// Sends a request of a migration, with this query, and returns the whole answer.
+/// Posts to `/v1/migration` with this query, and returns the status code and the body as text.
 ///
 /// # Errors
 /// When the server does not listen.
@@ -80,10 +80,10 @@ struct Member {
     zone: Option<String>,
 }
 
-/// Fetches where the members are, by their ids, as the page shows it.
+/// Returns the availability zone of each member by server id, as the web UI shows it.
 ///
 /// # Errors
-/// When the server does not listen, or answers something else.
+/// Fails if the server is unreachable or the response is invalid.
 pub fn zones(address: SocketAddr) -> Result<BTreeMap<i64, Option<String>>> {
     let body = plain_http::send(address, "GET /v1/overview", LIMIT)?.ok()?;
     let overview: Overview =
@@ -92,10 +92,10 @@ pub fn zones(address: SocketAddr) -> Result<BTreeMap<i64, Option<String>>> {
     Ok(members.map(|member| (member.id, member.zone)).collect())
 }
 
-/// Fetches the metrics: each name, with its labels, and its value.
+/// Returns the value of each metric sample, keyed by its name and labels.
 ///
 /// # Errors
-/// When the server does not listen, or answers something else.
+/// Fails if the server is unreachable or responds with an error.
 pub fn metrics(address: SocketAddr) -> Result<BTreeMap<String, String>> {
     let body = plain_http::send(address, "GET /metrics", LIMIT)?.ok()?;
     let lines = body.lines().filter(|line| !line.starts_with('#'));
@@ -105,10 +105,10 @@ pub fn metrics(address: SocketAddr) -> Result<BTreeMap<String, String>> {
         .collect())
 }
 
-/// Fetches the status.
+/// Fetches and parses `/v1/status`.
 ///
 /// # Errors
-/// When the server does not listen, or answers something else.
+/// Fails if the server is unreachable or the response is invalid.
 pub fn status(address: SocketAddr) -> Result<StatusPage> {
     let body = plain_http::send(address, "GET /v1/status", LIMIT)?.ok()?;
     serde_json::from_str(&body).with_context(|| format!("not a status: {body}"))

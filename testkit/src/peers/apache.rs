@@ -30,7 +30,7 @@ pub const QUICK_START_OPTIONS: [&str; 3] = [
 /// Marker file that holds the POM of the completed fetch. It is written last, so an interrupted fetch is repeated.
 const COMPLETE: &str = "complete";
 
-/// Returns the sources of the Java programs.
+/// Returns the directory with the sources of the Java test programs.
 #[must_use]
 pub fn java_sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("peers-java")
@@ -47,7 +47,7 @@ pub fn jars() -> Result<PathBuf> {
     )
 }
 
-/// The same for any release.
+/// Like [`jars`], for any release of Apache ZooKeeper.
 ///
 /// # Errors
 /// As [`jars`].
@@ -61,7 +61,7 @@ pub fn release_jars(version: &str) -> Result<PathBuf> {
     fetch(&format!("apache-{version}"), pom.path())
 }
 
-/// The same for Curator, with Apache's client.
+/// Like [`jars`], for Curator and the Apache client that it uses.
 ///
 /// # Errors
 /// As [`jars`].
@@ -91,7 +91,7 @@ pub fn class_path() -> Result<OsString> {
     Ok(jars()?.join("*").into_os_string())
 }
 
-/// Returns the command that serves with the configuration file `config` and system properties.
+/// Returns the command that runs an Apache server with the configuration file `config` and these system properties.
 ///
 /// # Errors
 /// As [`jars`].
@@ -100,7 +100,7 @@ pub fn command(config: &Path, properties: &[String]) -> Result<Command> {
     Ok(command_of(&jars()?, &options, config, properties))
 }
 
-/// The same with the release in the directory `jars`, and with these options of Java.
+/// Like [`command`], with the release in the directory `jars` and these JVM options.
 #[must_use]
 pub fn command_of(
     jars: &Path,

@@ -21,8 +21,8 @@ pub enum ApacheCrash {
     LoggedBeforeSnapshot(SocketAddr),
 }
 
-/// Reads why a server ended: `said` by the process that ended, `before` by it and those before it.
-/// `None` where it is none of the known defects.
+/// Identifies the known bug that crashed a server, if any. `said` is the log of the crashed process, and `before` is the log
+/// of all processes of that server.
 #[must_use]
 pub fn why(said: &str, before: &str) -> Option<ApacheCrash> {
     let (_, hole) = said.split_once(HOLE)?;
@@ -47,7 +47,7 @@ pub fn why(said: &str, before: &str) -> Option<ApacheCrash> {
     snapshot_from.map(ApacheCrash::LoggedBeforeSnapshot)
 }
 
-/// zxids in the names of the snapshots that were not whole.
+/// Returns the zxids of the snapshots that Apache logged as invalid.
 fn cut_snapshots(said: &str) -> impl Iterator<Item = u64> {
     let invalid = said
         .lines()
@@ -55,7 +55,7 @@ fn cut_snapshots(said: &str) -> impl Iterator<Item = u64> {
     invalid.filter_map(|(_, rest)| hex(rest.split_once("snapshot.")?.1))
 }
 
-/// The number that a text begins with.
+/// Parses the hexadecimal number at the start of `text`.
 fn hex(text: &str) -> Option<u64> {
     let end = text
         .find(|c: char| !c.is_ascii_hexdigit())

@@ -42,7 +42,7 @@ impl ClickHouse {
         Self::start_with(servers, zookeeper, "")
     }
 
-    /// The same with additional XML for the top level of the configuration.
+    /// Like [`ClickHouse::start`], with additional XML for the top level of the configuration.
     ///
     /// # Errors
     /// As [`ClickHouse::start`].

@@ -70,7 +70,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// The error number of a refusal.
+    /// The server's error code, if the server refused the request.
     #[must_use]
     pub fn code(&self) -> Option<i32> {
         match self {
@@ -97,18 +97,18 @@ pub struct Client {
 }
 
 impl Client {
-    /// Opens a new session; `limit` is its time-out and the longest wait for any reply.
+    /// Opens a new session. `limit` is both the session timeout and the timeout for each reply.
     ///
     /// # Errors
-    /// When the server is not there or does not want it.
+    /// Fails if the server is unreachable or refuses the session.
     pub fn connect(address: SocketAddr, limit: Duration) -> Result<Self, Failure> {
         Self::connect_as(address, limit, None, false)
     }
 
-    /// The same with TLS, with a server whose certificate has to have this name.
+    /// Like [`Client::connect`], over TLS. The server's certificate must be valid for `name`.
     ///
     /// # Errors
-    /// As [`Client::connect`], also when server and client do not trust each other.
+    /// As [`Client::connect`], and if the TLS handshake fails.
     pub fn connect_tls(
         address: SocketAddr,
         limit: Duration,
@@ -121,8 +121,7 @@ impl Client {
         Self::connect_over(Box::new(stream), limit, None, false)
     }
 
-    /// Opens a session with a server that has no quorum, if `old` is none; otherwise goes on with
-    /// that one.
+    /// Opens a session, or resumes `old`, and accepts a read-only server.
     ///
     /// # Errors
     /// As [`Client::connect`].
@@ -134,10 +133,10 @@ impl Client {
         Self::connect_as(address, limit, old, true)
     }
 
-    /// Goes on with a session that began on another connection.
+    /// Resumes a session that was opened on another connection.
     ///
     /// # Errors
-    /// As [`Client::connect`]; [`Failure::Session`] when it is over.
+    /// As [`Client::connect`]. Returns [`Failure::Session`] if the session has expired.
     pub fn resume(
         address: SocketAddr,
         limit: Duration,
@@ -206,20 +205,20 @@ impl Client {
         &self.session
     }
 
-    /// Its id.
+    /// The session id.
     #[must_use]
     pub fn session_id(&self) -> SessionId {
         self.session.session
     }
 
-    /// The number of the next request.
+    /// The xid of the next request.
     #[must_use]
     pub fn next_xid(&self) -> i32 {
         self.next_xid
     }
 
-    /// Goes on with the numbers of an earlier connection of the session: servers tell the writes of a
-    /// session apart by them, and one may still be under way.
+    /// Continues the xids of the session's previous connection. Servers identify a session's writes by xid, and an earlier
+    /// write may still be in flight.
     pub fn number_from(&mut self, xid: i32) {
         self.next_xid = xid;
     }
@@ -230,7 +229,7 @@ impl Client {
         self.zxid
     }
 
-    /// Sends a request and returns the body of its reply; events on the way are kept.
+    /// Sends a request and returns the body of its reply. Watch events that arrive meanwhile are queued.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -262,8 +261,8 @@ impl Client {
         }
     }
 
-    /// Sends several requests at once and returns the bodies of their replies, in order; a refusal is
-    /// the error number. Events on the way are kept.
+    /// Pipelines `requests`, and returns the body or the error code of each reply. Watch events that arrive meanwhile are
+    /// queued.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -298,7 +297,7 @@ impl Client {
         Ok(replies)
     }
 
-    /// Creates a node for everyone and returns its path.
+    /// Creates a znode with an open ACL, and returns its path.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -310,7 +309,7 @@ impl Client {
         Ok(reader.string_required("path")?)
     }
 
-    /// Reads a node.
+    /// Returns the data and the `Stat` of a znode.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -363,7 +362,7 @@ impl Client {
         Ok(names)
     }
 
-    /// Waits until the server has everything that the leader had when this was asked.
+    /// Sends `sync`, which waits until the server has caught up with the leader.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -374,16 +373,16 @@ impl Client {
         Ok(())
     }
 
-    /// Runs several writes as one.
+    /// Runs several writes atomically.
     ///
     /// # Errors
-    /// See [`Failure`]; a multi that is rolled back is no failure, its results tell.
+    /// See [`Failure`]. A multi that is rolled back returns `Ok`, with the errors in its results.
     pub fn multi(&mut self, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Failure> {
         let mut reader = self.call(&Request::Multi(ops))?;
         Ok(multi::decode_results(&mut reader)?)
     }
 
-    /// Returns the next event that came, with a ping to fetch it where none is there yet.
+    /// Returns the next watch event, if any. If none is queued, a ping first collects the events that the server has sent.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -417,7 +416,7 @@ impl Client {
     }
 }
 
-/// The operation of a multi that creates a persistent node for everyone.
+/// Returns a multi operation that creates a persistent znode with an open ACL.
 #[must_use]
 pub fn create_op(path: &str, data: &[u8]) -> MultiOp {
     MultiOp::Create {
@@ -444,7 +443,7 @@ fn open(address: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Puts the length in front.
+/// Prefixes `content` with its length, as a frame of the wire protocol.
 #[must_use]
 pub fn framed(content: &[u8]) -> Vec<u8> {
     let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
@@ -461,7 +460,7 @@ fn read_frame(stream: &mut dyn Transport, unread: &mut BytesMut) -> Result<Bytes
         }
         let mut part = [0; READ_LEN];
         let len = match stream.read(&mut part) {
-            // A machine that was suspended says so to whoever waits with a time-out.
+            // A read with a timeout fails with EINTR after the process or the machine was suspended.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             read => read?,
         };

@@ -27,12 +27,13 @@ impl Ensemble {
     /// Writes the configuration of one server of each kind in `kinds`, and starts none.
     ///
     /// # Errors
-    /// When there are no directories or ports to be had.
+    /// Fails if a directory cannot be created or no port is free.
     pub fn configured(kinds: &[Kind], settings: &Settings) -> Result<Self> {
         Self::placed(kinds, settings, |_| {})
     }
 
-    /// The same, after `place` said of each server where it lives and whether it votes.
+    /// Like [`Ensemble::configured`], but first calls `place` for each server, which may change its address, directory or
+    /// role.
     ///
     /// # Errors
     /// As [`Ensemble::configured`].
@@ -69,10 +70,10 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// Writes the configuration files again, for the kinds that the servers have now.
+    /// Rewrites the configuration files, after a server's kind, role or address has changed.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if a file cannot be written.
     pub fn configure(&self) -> Result<()> {
         let members: Vec<String> = match self.servers.as_slice() {
             [_] => Vec::new(),
@@ -83,10 +84,10 @@ impl Ensemble {
             .try_for_each(|server| server.configure(&self.settings, &members))
     }
 
-    /// Writes the configuration files with other settings, for the next starts.
+    /// Rewrites the configuration files with other settings, which apply from the next start.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if a file cannot be written.
     pub fn set_settings(&mut self, settings: &Settings) -> Result<()> {
         self.settings = settings.clone();
         self.configure()
@@ -95,7 +96,7 @@ impl Ensemble {
     /// Configures and starts `count` servers of one kind and waits until all serve.
     ///
     /// # Errors
-    /// When one does not come up.
+    /// Fails if a server cannot be started or does not serve in time.
     pub fn start(kind: Kind, count: usize, settings: &Settings) -> Result<Self> {
         let mut ensemble = Self::configured(&vec![kind; count], settings)?;
         ensemble.start_all()?;
@@ -106,7 +107,7 @@ impl Ensemble {
     /// Starts all servers that do not run.
     ///
     /// # Errors
-    /// When a program is not to be had.
+    /// Fails if a server's program is missing or cannot be started.
     pub fn start_all(&mut self) -> Result<()> {
         self.servers
             .iter_mut()
@@ -117,7 +118,7 @@ impl Ensemble {
     /// Waits until all servers serve.
     ///
     /// # Errors
-    /// When one does not in time.
+    /// Fails if a server exits or does not serve within [`START_LIMIT`].
     pub fn wait_serving(&mut self) -> Result<()> {
         for server in &mut self.servers {
             server.wait_serving(START_LIMIT)?;
@@ -125,12 +126,11 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Starts the servers of Apache again that ended by a defect of their own ([`End`]), and returns how
-    /// many did. One that has to be emptied for that is emptied once the others have a leader: what it
-    /// acknowledged is safe with those.
+    /// Restarts the Apache servers that crashed from a known bug ([`ApacheCrash`]), and returns their number. If a server's
+    /// data must be erased first, this waits until the others have a leader, so that no acknowledged write is lost.
     ///
     /// # Errors
-    /// As [`Ensemble::start_all`]; or when one would have to be emptied for what a leader of ours sent.
+    /// As [`Ensemble::start_all`], and if the snapshot that left a server unable to start came from a Quorate leader.
     pub fn start_ended(&mut self) -> Result<u32> {
         let mut started = 0;
         for index in 0..self.servers.len() {
@@ -157,11 +157,10 @@ impl Ensemble {
         Ok(started)
     }
 
-    /// As [`Ensemble::wait_serving`], after [`Ensemble::start_ended`] if one had ended; returns how
-    /// many had.
+    /// Like [`Ensemble::wait_serving`], but restarts crashed Apache servers once. Returns the number of restarts.
     ///
     /// # Errors
-    /// As both.
+    /// As [`Ensemble::wait_serving`] and [`Ensemble::start_ended`].
     pub fn wait_serving_again(&mut self) -> Result<u32> {
         let Err(error) = self.wait_serving() else {
             return Ok(0);
@@ -177,23 +176,23 @@ impl Ensemble {
     /// The server with this id.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if no server has this id.
     pub fn server(&mut self, id: u8) -> Result<&mut Server> {
         let found = self.servers.iter_mut().find(|server| server.id == id);
         found.with_context(|| format!("there is no server {id}"))
     }
 
-    /// Waits until one server leads or serves alone, and returns its id.
+    /// Waits until a server is the leader or standalone, and returns its id.
     ///
     /// # Errors
-    /// When none does in time.
+    /// Fails if there is no leader within [`START_LIMIT`].
     pub fn leader(&self) -> Result<u8> {
         wait_for("a leader", START_LIMIT, || {
             self.current_leader().ok_or("none leads".into())
         })
     }
 
-    /// The server that leads or serves alone at this moment.
+    /// The id of the server that is currently the leader or standalone.
     #[must_use]
     pub fn current_leader(&self) -> Option<u8> {
         let leads = |server: &&Server| {
@@ -221,26 +220,26 @@ impl Ensemble {
         self.servers.iter().map(|server| server.id).collect()
     }
 
-    /// Where clients find the servers.
+    /// The client addresses of all servers.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.servers.iter().map(Server::client_address).collect()
     }
 
-    /// The same as clients' connect string.
+    /// The client addresses of all servers as a connect string.
     #[must_use]
     pub fn connect_string(&self) -> String {
         let addresses: Vec<String> = self.addresses().iter().map(ToString::to_string).collect();
         addresses.join(",")
     }
 
-    /// The temporary directory that contains those of the servers.
+    /// The temporary directory that contains the servers' directories.
     #[must_use]
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Keeps the directory with its logs, after a failure, and returns where it is.
+    /// Stops the servers but keeps their directory and logs, for debugging a failure. Returns the directory.
     #[must_use]
     pub fn keep(mut self) -> std::path::PathBuf {
         self.directory.disable_cleanup(true);

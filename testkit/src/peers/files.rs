@@ -9,7 +9,7 @@ use anyhow::Result;
 /// The last bytes of a complete snapshot: the string `/` with its length.
 const END_MARKER: [u8; 5] = *b"\0\0\0\x01/";
 
-/// Files whose names end in a hexadecimal number, by that number.
+/// Lists the files that are named `prefix` and a hexadecimal number, sorted by that number.
 ///
 /// # Errors
 /// Fails if the directory cannot be read.

@@ -28,7 +28,7 @@ pub fn ask(address: SocketAddr, word: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// Returns a value of `mntr`.
+/// Returns the value of `key` in the output of `mntr`.
 ///
 /// # Errors
 /// When the server does not answer, or has no such key.
@@ -41,10 +41,10 @@ pub fn monitored(address: SocketAddr, key: &str) -> Result<String> {
     Ok(value.trim().to_owned())
 }
 
-/// Returns the mode that `srvr` tells: `leader`, `follower`, `observer` or `standalone`.
+/// Returns the mode that `srvr` reports: `leader`, `follower`, `observer` or `standalone`.
 ///
 /// # Errors
-/// When the server does not answer, or does not serve; the text says what it said instead.
+/// Fails if the server does not respond or does not serve clients. The error includes any response.
 pub fn mode(address: SocketAddr) -> Result<String> {
     let answer = ask(address, "srvr")?;
     let mode = answer.lines().find_map(|line| line.strip_prefix("Mode: "));

@@ -47,7 +47,7 @@ impl Clock {
         }
     }
 
-    /// Gives a program this clock.
+    /// Makes `command` run with this clock.
     pub fn set(self, command: &mut Command) -> &mut Command {
         match self {
             Self::Right => command,
@@ -57,10 +57,10 @@ impl Clock {
 }
 
 impl Kdc {
-    /// Makes the realm and starts its KDCs.
+    /// Creates the realm and starts its KDCs.
     ///
     /// # Errors
-    /// When there are no programs for it, or they fail.
+    /// Fails if the Kerberos programs cannot be installed or fail.
     pub fn start(realm: &str) -> Result<Self> {
         let mut kdc = Self {
             programs: Kerberos::bring()?,
@@ -92,19 +92,19 @@ impl Kdc {
         Ok(kdc)
     }
 
-    /// Its directory.
+    /// The directory with the realm's configuration, database and keytabs.
     #[must_use]
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// A path below its directory.
+    /// The path of the file `name` in the realm's directory.
     #[must_use]
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    /// What clients read to find this KDC.
+    /// The path of the `krb5.conf` that directs clients to the KDC with this clock.
     #[must_use]
     pub fn krb5_conf(&self, clock: Clock) -> PathBuf {
         self.file(&format!("{}.krb5.conf", clock.name()))
@@ -143,7 +143,7 @@ impl Kdc {
         Ok(())
     }
 
-    /// Makes a principal, and its keytab.
+    /// Creates a principal, and returns the path of its keytab.
     ///
     /// # Errors
     /// When `kadmin.local` fails.
@@ -154,7 +154,7 @@ impl Kdc {
         Ok(keytab)
     }
 
-    /// Gives a principal a new key, and a keytab of nothing else.
+    /// Gives a principal a new key, and replaces `keytab` by one that holds only the new key.
     ///
     /// # Errors
     /// As [`Kdc::principal`].
@@ -165,7 +165,7 @@ impl Kdc {
         Ok(())
     }
 
-    /// Logs a user in: gives the file of the ticket, which lasts for ten minutes, or ten hours.
+    /// Obtains a ticket with the lifetime `life` (such as `10h`) for a user, and returns the path of the credential cache.
     ///
     /// # Errors
     /// When `kinit` fails.
@@ -179,10 +179,10 @@ impl Kdc {
         Ok(cache)
     }
 
-    /// Gives a directory with a program `kinit` of this realm, for those who call it by name.
+    /// Returns a directory for `PATH` with a `kinit` script that uses this realm.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the script cannot be written.
     pub fn kinit_by_name(&self) -> Result<PathBuf> {
         let command = self.command("bin/kinit", Clock::Right);
         let mut script = "#!/bin/sh\n".to_owned();

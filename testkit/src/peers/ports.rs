@@ -28,7 +28,7 @@ struct Block {
 
 static RESERVED: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
-/// Returns a port that nobody listens on and that no other test will get.
+/// Returns a free port, which no other test will get.
 ///
 /// # Errors
 /// When the whole range is taken.

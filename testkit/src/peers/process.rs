@@ -61,44 +61,44 @@ impl Process {
         })
     }
 
-    /// Its process id.
+    /// The process id.
     #[must_use]
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Returns how it ended; `None` while it runs.
+    /// Returns the exit status, or `None` while the process runs.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the system call fails.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }
 
-    /// What it wrote to its log, without what those before it wrote.
+    /// Returns this process's part of the log, without the output of earlier processes.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the log cannot be read.
     pub fn said(&self) -> Result<String> {
         let text = fs::read(&self.log)?;
         let own = text.get(self.log_from..).unwrap_or_default();
         Ok(String::from_utf8_lossy(own).into_owned())
     }
 
-    /// Ends it at once, as a power switch would (SIGKILL), and waits until it is gone.
+    /// Sends SIGKILL, and waits until the process has exited.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the system call fails.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Asks it to end (SIGTERM) and returns how it did.
+    /// Sends SIGTERM, and returns the exit status.
     ///
     /// # Errors
-    /// When it does not end in time.
+    /// Fails if the process does not exit in time.
     pub fn terminate(&mut self) -> Result<ExitStatus> {
         if let Some(status) = self.child.try_wait()? {
             return Ok(status);
@@ -107,11 +107,11 @@ impl Process {
         self.wait(TERMINATE_LIMIT)
     }
 
-    /// Holds it where it is (SIGSTOP), as a machine that stalls. Returns true when all its threads have stopped,
-    /// or false if it has exited.
+    /// Sends SIGSTOP, to simulate a stalled machine. Returns true once all threads have stopped, or false if the process has
+    /// exited.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the system call fails.
     pub fn pause(&self) -> Result<bool> {
         self.signal(Signal::STOP)?;
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
@@ -119,10 +119,10 @@ impl Process {
         Ok(status.is_some_and(|status| status.stopped()))
     }
 
-    /// Lets it go on after [`Process::pause`].
+    /// Resumes the process after [`Process::pause`].
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the process is gone.
     pub fn go_on(&self) -> Result<()> {
         self.signal(Signal::CONT)
     }
@@ -135,10 +135,10 @@ impl Process {
         Ok(kill_process(Pid::from_child(&self.child), signal)?)
     }
 
-    /// Waits until it ends by itself.
+    /// Waits until the process exits, and returns the exit status.
     ///
     /// # Errors
-    /// When it does not within `limit`.
+    /// Fails if the process still runs after `limit`.
     pub fn wait(&mut self, limit: Duration) -> Result<ExitStatus> {
         let child = &mut self.child;
         wait_for("the end of a server", limit, || match child.try_wait() {
@@ -148,7 +148,7 @@ impl Process {
         })
     }
 
-    /// Reads its memory from `/proc`.
+    /// Reads the process's memory usage from `/proc`.
     ///
     /// # Errors
     /// When the process is gone.
@@ -166,7 +166,7 @@ impl Process {
         })
     }
 
-    /// The processor time that it has used.
+    /// Reads the CPU time that the process has used from `/proc`.
     ///
     /// # Errors
     /// When the process is gone.
@@ -178,7 +178,7 @@ impl Process {
         Ok(Duration::from_millis(10 * ticks.sum::<Result<u64, _>>()?))
     }
 
-    /// The end of what it wrote, for an error.
+    /// The end of the log, for error messages.
     #[must_use]
     pub fn log_tail(&self) -> String {
         shell::log_tail(&self.log)
@@ -192,7 +192,7 @@ fn open_log(log: &Path) -> Result<File> {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // `kill` fails only if the process has already exited.
         if self.child.kill().is_ok() {
             drop(self.child.wait());
         }

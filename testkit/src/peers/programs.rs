@@ -45,7 +45,7 @@ pub struct Outcome {
     pub report: String,
 }
 
-/// Brings what the programs need, for callers that go where nothing can be fetched.
+/// Installs kazoo and Apache's jars in advance, for callers that then enter a namespace without network access.
 ///
 /// # Errors
 /// As [`commands`].
@@ -55,11 +55,11 @@ pub fn bring() -> Result<()> {
     Ok(())
 }
 
-/// Returns a command for each program; run them with the connect string as last argument added.
-/// `beside` is the directory of this crate's own binaries.
+/// Returns a command for each client library's test program. The caller appends the connect string. `beside` is the directory
+/// of the Rust program.
 ///
 /// # Errors
-/// When Python, Java or their packages are not to be had.
+/// Fails if Python, Java or one of their packages is unavailable.
 pub fn commands(beside: &Path) -> Result<Vec<(&'static str, Command)>> {
     let kazoo = kazoo("kazoo_client.py")?;
     let java = java("Main.java")?;
@@ -71,7 +71,7 @@ pub fn commands(beside: &Path) -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
-/// Returns a command for the programs that talk TLS; their arguments are to be added.
+/// Returns a command for each TLS client program. The caller appends the arguments.
 ///
 /// # Errors
 /// As [`commands`].
@@ -82,8 +82,8 @@ pub fn tls_commands() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
-/// Returns a command for each program whose clients go on while servers are replaced; the connect
-/// string and the number of clients are to be added.
+/// Returns a command for each program whose clients keep working while servers are replaced. The caller appends the connect
+/// string and the number of clients.
 ///
 /// # Errors
 /// As [`commands`].
@@ -100,11 +100,11 @@ pub fn migrating_with(jars: &Path) -> Command {
     java_with(jars, "Migrate.java")
 }
 
-/// Returns a command for each program whose clients take turns with a lock; the connect string and the number of
-/// clients are to be added.
+/// Returns a command for each program whose clients compete for a lock. The caller appends the connect string and the number
+/// of clients.
 ///
 /// # Errors
-/// As [`commands`], and when there is no Go.
+/// As [`commands`], and if the Go compiler is unavailable.
 pub fn locking(progress: &Progress) -> Result<Vec<(&'static str, Command)>> {
     let go = go_compiler::build(progress, "go-locks", &GO_LOCKS)?;
     let mut commands = kazoo_and_curator_locking()?;
@@ -112,7 +112,7 @@ pub fn locking(progress: &Progress) -> Result<Vec<(&'static str, Command)>> {
     Ok(commands)
 }
 
-/// The same without the Go client.
+/// Like [`locking`], without the Go client.
 ///
 /// # Errors
 /// As [`commands`].
@@ -126,8 +126,8 @@ pub fn kazoo_and_curator_locking() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
-/// Returns a command for each program whose idle clients each hold a lock; the connect string and the number of
-/// clients are to be added. A report's `operations` is the number of locks that were still held at the end.
+/// Returns a command for each program whose idle clients each hold a lock. The caller appends the connect string and the
+/// number of clients. A report's `operations` is the number of locks that were still held at the end.
 ///
 /// # Errors
 /// As [`locking`].
@@ -148,8 +148,8 @@ pub fn curator_holding() -> Result<Command> {
     Ok(java_with(&apache::curator_jars()?, "curator/Holders.java"))
 }
 
-/// Returns a command for each program whose clients stay with one server; the connect string and the
-/// number of clients are to be added.
+/// Returns a command for each program whose clients stay connected to one server. The caller appends the connect string and
+/// the number of clients.
 ///
 /// # Errors
 /// As [`commands`].
@@ -160,8 +160,8 @@ pub fn staying() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
-/// Returns a command for each program with many light clients, of which a tenth hold locks; the connect string and the
-/// number of clients are to be added.
+/// Returns a command for each program with many light clients, of which a tenth hold locks. The caller appends the connect
+/// string and the number of clients.
 ///
 /// # Errors
 /// As [`commands`].
@@ -172,7 +172,7 @@ pub fn crowds() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
-/// Returns a command that changes the members with kazoo; its arguments are to be added.
+/// Returns a command that reconfigures an ensemble with kazoo. The caller appends the arguments.
 ///
 /// # Errors
 /// As [`commands`].
@@ -180,10 +180,10 @@ pub fn kazoo_reconfig() -> Result<Command> {
     kazoo("kazoo_reconfig.py")
 }
 
-/// Returns a command that logs in by Kerberos with kazoo; its arguments are to be added.
+/// Returns a command that logs in by Kerberos with kazoo. The caller appends the arguments.
 ///
 /// # Errors
-/// As [`commands`], and when there is no library of Kerberos to build with.
+/// As [`commands`], and if the Kerberos development library is missing.
 pub fn kazoo_kerberos() -> Result<Command> {
     let python = python_with("kazoo-kerberos", "requirements_kerberos.txt")?;
     let mut command = Command::new(python);
@@ -191,7 +191,7 @@ pub fn kazoo_kerberos() -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a command that logs in by Kerberos with Apache's client; its arguments are to be added.
+/// Returns a command that logs in by Kerberos with Apache's client. The caller appends the arguments.
 ///
 /// # Errors
 /// As [`commands`].
@@ -234,7 +234,7 @@ pub fn go_driver(progress: &Progress) -> Result<Command> {
     go_compiler::build(progress, "go-driver", &GO_DRIVER).map(Command::new)
 }
 
-/// Returns a command that runs SQL in chdb; its directory is to be added.
+/// Returns a command that runs SQL in chdb. The caller appends the database directory.
 pub(super) fn chdb() -> Result<Command> {
     let mut command = Command::new(python_with("chdb", "requirements_chdb.txt")?);
     command.arg(clients_directory().join("chdb_sql.py"));
@@ -302,7 +302,7 @@ fn jvm(class_path: &Path) -> Command {
 /// Runs every program against `connect`, one after the other.
 ///
 /// # Errors
-/// When one fails; the text carries what it printed.
+/// Fails if a program fails, with its output in the message.
 pub fn run_all(beside: &Path, connect: &str) -> Result<Vec<Outcome>> {
     let mut outcomes = Vec::new();
     for (name, mut command) in commands(beside)? {
@@ -329,7 +329,7 @@ fn kazoo_python() -> Result<PathBuf> {
     python_with("kazoo", "requirements.txt")
 }
 
-/// Makes sure that packages are in the virtual environment `name`, and returns its Python.
+/// Installs `requirements` into the cached virtual environment `name` if necessary, and returns the path of its Python.
 fn python_with(name: &str, requirements: &str) -> Result<PathBuf> {
     let requirements = clients_directory().join(requirements);
     let wanted = fs::read_to_string(&requirements)?;

@@ -12,7 +12,7 @@ const VARIABLE: &str = "QUORATE_BIN";
 /// Returns the path of the server binary: `$QUORATE_BIN`, or `target/release/quorate`.
 ///
 /// # Errors
-/// When it is not there; the text says how to build it.
+/// Fails if the binary does not exist. The message says how to build it.
 pub fn binary() -> Result<PathBuf> {
     let path = match env::var_os(VARIABLE).filter(|value| !value.is_empty()) {
         Some(path) => PathBuf::from(path),
@@ -27,8 +27,8 @@ pub fn binary() -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns the command that serves with the configuration file `config`, and with Java system
-/// properties where Apache's start script takes them from.
+/// Returns the command that runs a server with the configuration file `config`. The system properties are passed in
+/// `SERVER_JVMFLAGS`, as for Apache's start script.
 ///
 /// # Errors
 /// As [`binary`].

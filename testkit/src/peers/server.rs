@@ -22,7 +22,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its name in tables and messages.
+    /// The implementation's name in tables and messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -95,8 +95,8 @@ pub struct Server {
     pub low_priority: bool,
     /// `zoo.cfg` lines for this server only. They replace the ensemble's settings and members with the same keys.
     pub overrides: Vec<String>,
-    /// The snapshots that an Apache server had not finished when Quorate took over its directory. The false-alarm
-    /// check accepts Quorate's report of these files.
+    /// The snapshots that an Apache server had not finished when Quorate took over its directory. Tests accept Quorate's
+    /// warnings about these files.
     pub unfinished_snapshots: Vec<PathBuf>,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
@@ -107,10 +107,10 @@ pub struct Server {
 }
 
 impl Server {
-    /// Makes a server that lives in `directory` and does not run yet.
+    /// Creates a server in `directory` with free ports, without configuring or starting it.
     ///
     /// # Errors
-    /// When directories or ports cannot be had.
+    /// Fails if the directory cannot be created or no port is free.
     pub fn new(id: u8, kind: Kind, directory: PathBuf) -> Result<Self> {
         fs::create_dir_all(directory.join("data"))?;
         let ports = Ports {
@@ -140,7 +140,7 @@ impl Server {
         })
     }
 
-    /// Lets it live in a network namespace, where `host` is its address.
+    /// Makes the server run in a network namespace, with the address `host`.
     pub fn live_in(&mut self, namespace: PathBuf, host: Ipv4Addr) {
         self.namespace = Some(namespace);
         self.host = host;
@@ -155,37 +155,37 @@ impl Server {
         Ok(fs::create_dir_all(self.data_directory())?)
     }
 
-    /// Where clients find it.
+    /// The address of the client port.
     #[must_use]
     pub fn client_address(&self) -> SocketAddr {
         (self.host, self.ports.client).into()
     }
 
-    /// Where its status page is, for this project's server.
+    /// The address of the admin port.
     #[must_use]
     pub fn admin_address(&self) -> SocketAddr {
         (self.host, self.ports.admin).into()
     }
 
-    /// Its data directory.
+    /// The `dataDir` of the server.
     #[must_use]
     pub fn data_directory(&self) -> PathBuf {
         self.directory.join("data")
     }
 
-    /// Its configuration file.
+    /// The path of the server's configuration file.
     #[must_use]
     pub fn config_path(&self) -> PathBuf {
         self.directory.join("zoo.cfg")
     }
 
-    /// What it wrote.
+    /// The path of the file that receives the server's stdout and stderr.
     #[must_use]
     pub fn log_path(&self) -> PathBuf {
         self.directory.join("server.log")
     }
 
-    /// Writes its configuration; `members` are the `server.N` lines, none for a server alone.
+    /// Writes `zoo.cfg` and `myid`. `members` are the `server.N` lines, and are empty for a standalone server.
     ///
     /// # Errors
     /// When the directory cannot be written.
@@ -208,7 +208,7 @@ impl Server {
             text.push_str("peerType=observer\n");
         }
         if self.kind == Kind::Apache {
-            // Its admin server takes a while to start, and few tests need it.
+            // Apache's admin server is slow to start, and few tests need it.
             text.push_str("admin.enableServer=false\n");
         }
         let is_kept = |line: &&String| {
@@ -228,7 +228,7 @@ impl Server {
         Ok(())
     }
 
-    /// The line that tells the members about this server.
+    /// The server's `server.N` line for a static member list.
     #[must_use]
     pub fn member_line(&self) -> String {
         let role = if self.observer { ":observer" } else { "" };
@@ -238,8 +238,7 @@ impl Server {
         format!("server.{}={}{role}", self.id, places.join("|"))
     }
 
-    /// The same with its role and its client address in it: what a reconfiguration takes, and what the
-    /// config node shows.
+    /// The server's `server.N` line with its role and client address, as in a reconfig request and in `/zookeeper/config`.
     #[must_use]
     pub fn whole_line(&self) -> String {
         let role = if self.observer {
@@ -257,15 +256,15 @@ impl Server {
         )
     }
 
-    /// Where it listens, from when its configuration says so.
+    /// Changes the server's address, which takes effect when it is configured again.
     pub fn move_to(&mut self, host: Ipv4Addr) {
         self.host = host;
     }
 
-    /// Takes away its data and its configuration; what it wrote to its log stays.
+    /// Deletes the server's data and configuration, but keeps `server.log`.
     ///
     /// # Errors
-    /// When it runs, or as the system's.
+    /// Fails if the server is running or a file cannot be deleted.
     pub fn empty(&mut self) -> Result<()> {
         if self.process.is_some() {
             bail!("server {} runs", self.id);
@@ -286,20 +285,20 @@ impl Server {
         Ok(())
     }
 
-    /// Gives it Java system properties, `name=value`, for its next start.
+    /// Sets the Java system properties, as `name=value`, for the next start.
     pub fn give_properties(&mut self, properties: &[String]) {
         properties.clone_into(&mut self.properties);
     }
 
-    /// Gives the Java of a server of Apache other options than the tests': heap, collector.
+    /// Replaces the JVM options of an Apache server, such as the heap size and the garbage collector.
     pub fn give_java_options(&mut self, options: Vec<String>) {
         self.java_options = options;
     }
 
-    /// Starts it; it may take a while until it serves.
+    /// Starts the server's process, without waiting until it serves.
     ///
     /// # Errors
-    /// When the program is not to be had, or the server runs already.
+    /// Fails if the program is missing or the server is already running.
     pub fn start(&mut self) -> Result<()> {
         if self.process.is_some() {
             bail!("server {} runs already", self.id);
@@ -330,10 +329,10 @@ impl Server {
         Ok(())
     }
 
-    /// Its process.
+    /// The server's process.
     ///
     /// # Errors
-    /// When it was not started.
+    /// Fails if the server is not started.
     pub fn process(&mut self) -> Result<&mut Process> {
         let id = self.id;
         self.process
@@ -341,37 +340,36 @@ impl Server {
             .with_context(|| format!("server {id} does not run"))
     }
 
-    /// Whether it was started and not stopped since.
+    /// Whether the server was started and has not been stopped by the test.
     #[must_use]
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Ends it with SIGKILL.
+    /// Kills the server with SIGKILL.
     ///
     /// # Errors
-    /// When it does not run.
+    /// Fails if the server is not started.
     pub fn kill(&mut self) -> Result<()> {
         self.process()?.kill()?;
         self.process = None;
         Ok(())
     }
 
-    /// Ends it with SIGTERM and returns how it ended.
+    /// Stops the server with SIGTERM, and returns its exit status.
     ///
     /// # Errors
-    /// When it does not run, or does not end.
+    /// Fails if the server is not started or does not exit in time.
     pub fn terminate(&mut self) -> Result<ExitStatus> {
         let status = self.process()?.terminate()?;
         self.process = None;
         Ok(status)
     }
 
-    /// Why it ended, for a server of Apache that did so by a defect that is known; else `None`.
-    /// It counts as not started then.
+    /// Returns the known bug from which an Apache server has crashed, if any, and then marks the server as stopped.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the process status or the log cannot be read.
     pub fn ended_itself(&mut self) -> Result<Option<apache_crashes::ApacheCrash>> {
         let log = self.log_path();
         let Some(process) = self.process.as_mut() else {
@@ -388,16 +386,16 @@ impl Server {
         Ok(end)
     }
 
-    /// Where learners connect to it while it leads.
+    /// The address of the quorum port, to which learners connect while the server leads.
     #[must_use]
     pub fn quorum_address(&self) -> SocketAddr {
         (self.host, self.ports.quorum).into()
     }
 
-    /// Lets the other program serve from now on, with the same directory and ports.
+    /// Switches between Apache and Quorate for the next start, keeping the directory and the ports.
     ///
     /// # Errors
-    /// When it runs, or its snapshots cannot be read.
+    /// Fails if the server is running or its snapshots cannot be read.
     pub fn become_kind(&mut self, kind: Kind) -> Result<()> {
         if self.process.is_some() {
             bail!("server {} runs", self.id);
@@ -410,17 +408,17 @@ impl Server {
         Ok(())
     }
 
-    /// Waits until it serves and returns its mode.
+    /// Waits until `srvr` shows that the server serves clients, and returns its mode.
     ///
     /// # Errors
-    /// When it ends, or does not serve in time; the text carries the end of its log.
+    /// Fails if the server exits or does not serve within `limit`, with the end of its log in the message.
     pub fn wait_serving(&mut self, limit: Duration) -> Result<String> {
         let address = self.client_address();
         let log = self.log_path();
         let process = self.process()?;
         let waited = wait_for("a server that serves", limit, || {
             if let Ok(Some(status)) = process.ended() {
-                // Nothing will come of waiting; say so at once.
+                // Stop waiting at once if the process has exited.
                 return Ok(Err(status));
             }
             four_letter::mode(address)

@@ -20,12 +20,12 @@ const LIMIT: Duration = Duration::from_secs(20);
 const CONFIG_PATH: &str = "/zookeeper/config";
 
 /// Number of znodes read in one pipelined batch.
-const AT_ONCE: usize = 100;
+const BATCH_LEN: usize = 100;
 
 /// The data and `Stat` of each znode, keyed by path.
 pub type Tree = BTreeMap<String, (Option<Bytes>, Stat)>;
 
-/// Reads the whole tree of a server as of now; `/zookeeper/config` is left out.
+/// Syncs and reads the whole tree of a server, except `/zookeeper/config`.
 ///
 /// # Errors
 /// When the server does not answer.
@@ -35,15 +35,15 @@ pub fn read(address: SocketAddr) -> Result<Tree> {
     let mut tree = Tree::new();
     let mut todo = vec!["/".to_owned()];
     while !todo.is_empty() {
-        // Many at once: a tree has tens of thousands of nodes, and each server is asked for all.
-        let paths = todo.split_off(todo.len().saturating_sub(AT_ONCE));
-        let requests: Vec<Request> = paths.iter().flat_map(|path| look_at(path)).collect();
+        // Pipeline the reads, because a tree can have tens of thousands of znodes.
+        let paths = todo.split_off(todo.len().saturating_sub(BATCH_LEN));
+        let requests: Vec<Request> = paths.iter().flat_map(|path| read_requests(path)).collect();
         let mut replies = client.call_all(&requests)?.into_iter();
         for path in paths {
             let both = replies.next().zip(replies.next());
             let (children, node) = both.context("a reply for each request")?;
             let (mut children, mut node) = match (children, node) {
-                // An ephemeral node may go between the look at its parent and this one.
+                // An ephemeral znode may be deleted after its parent was listed.
                 (Err(NO_NODE), _) | (_, Err(NO_NODE)) => continue,
                 (Err(code), _) | (_, Err(code)) => return Err(Failure::Refused(code).into()),
                 (Ok(children), Ok(node)) => (children, node),
@@ -78,7 +78,7 @@ pub fn read_all(addresses: &[SocketAddr]) -> Result<Vec<Tree>> {
     })
 }
 
-fn look_at(path: &str) -> [Request; 2] {
+fn read_requests(path: &str) -> [Request; 2] {
     let children = Request::GetChildren {
         path: path.to_owned(),
         watch: false,
@@ -90,10 +90,10 @@ fn look_at(path: &str) -> [Request; 2] {
     [children, data]
 }
 
-/// Checks that two servers hold the same.
+/// Checks that two trees are equal.
 ///
 /// # Errors
-/// When they do not; the text names the first node that differs.
+/// Fails with the first znode that differs.
 pub fn check_equal(left: &Tree, right: &Tree) -> Result<()> {
     for path in left.keys().chain(right.keys()) {
         let (l, r) = (left.get(path), right.get(path));
@@ -104,10 +104,10 @@ pub fn check_equal(left: &Tree, right: &Tree) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the subtree at `root` is as it was, but for zxids and times.
+/// Checks that the subtree at `root` is equal in both trees, apart from zxids and times.
 ///
 /// # Errors
-/// The first difference.
+/// Fails with the first znode that differs.
 pub fn check_restored(before: &Tree, after: &Tree, root: &str) -> Result<()> {
     let below = format!("{root}/");
     let [before, after] = [before, after].map(|tree| {

@@ -22,7 +22,7 @@ use crate::raw_client::{Client, Stream};
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
 /// The digest identity of `boss:pw`.
-const NAMED: &str = "boss:Dj81ZYb3gmLJ6Y2x1IJVM0cwkhQ=";
+const BOSS_ID: &str = "boss:Dj81ZYb3gmLJ6Y2x1IJVM0cwkhQ=";
 
 fn start(lines: &str) -> (Server, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
@@ -30,7 +30,7 @@ fn start(lines: &str) -> (Server, tempfile::TempDir) {
     (server, dir)
 }
 
-/// Writes keys for HTTPS; returns the settings for them, and what a client trusts.
+/// Writes a certificate and its CA. Returns the `zoo.cfg` lines for HTTPS, and a client config that trusts the CA.
 fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
     let authority = Authority::new("authority");
     authority
@@ -48,7 +48,7 @@ fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
 /// A transport to the admin port: its name (`http` or `https`) and a function that connects.
 type AdminTransport = (&'static str, Box<dyn Fn() -> Box<dyn Stream>>);
 
-fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [AdminTransport; 2] {
+fn transports(server: &Server, trusted: &Arc<ClientConfig>) -> [AdminTransport; 2] {
     let admin = server.admin.clone();
     let connect = move || {
         let stream = TcpStream::connect(&admin).unwrap();
@@ -65,12 +65,12 @@ fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [AdminTransport; 2] {
     [("http", Box::new(http)), ("https", Box::new(https))]
 }
 
-/// The status of an answer, whose body may have no end.
-fn status(door: &AdminTransport, way: &AdminRoute, lines: &str) -> u16 {
-    let path = way.path().replace("{file}", "page.css");
+/// Requests `route` with the extra header `lines`, and returns the status code. The body is not read: it may be endless.
+fn status(transport: &AdminTransport, route: &AdminRoute, lines: &str) -> u16 {
+    let path = route.path().replace("{file}", "page.css");
     let path = path.replace("{command}", "nosuch");
-    let mut stream = door.1();
-    let method = way.method;
+    let mut stream = transport.1();
+    let method = route.method;
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nHost: localhost\r\n{lines}\r\n"
@@ -93,7 +93,7 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
         let server = Server::alone(dir.path(), &lines);
         let boss = Acl {
             perms: perms::ALL,
-            id: Id::new("digest", NAMED),
+            id: Id::new("digest", BOSS_ID),
         };
         let mut client = Client::connect(&server.client, None).unwrap();
         let named = Request::SetAcl {
@@ -102,19 +102,22 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
             version: -1,
         };
         assert_eq!(client.call(&named).unwrap().error, 0);
-        for door in doors(&server, &trusted) {
-            for way in ROUTES {
-                let who = way.access;
-                for (lines, may) in [
-                    ("", who.anonymous.allows(true, login)),
-                    ("Authorization: ip\r\n", who.anonymous.allows(true, login)),
+        for transport in transports(&server, &trusted) {
+            for route in ROUTES {
+                let grants = route.access;
+                for (lines, is_allowed) in [
+                    ("", grants.anonymous.allows(true, login)),
+                    (
+                        "Authorization: ip\r\n",
+                        grants.anonymous.allows(true, login),
+                    ),
                     (
                         "Authorization: digest made:up\r\n",
-                        who.authenticated.allows(true, login),
+                        grants.authenticated.allows(true, login),
                     ),
                     (
                         "Authorization: digest boss:pw\r\n",
-                        who.root_admin.allows(true, login),
+                        grants.root_admin.allows(true, login),
                     ),
                     ("Authorization: digest super:pw\r\n", true),
                     (
@@ -122,9 +125,13 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
                         false,
                     ),
                 ] {
-                    let status = status(&door, way, lines);
-                    let is_in = ![401, 403, 415, 421].contains(&status);
-                    assert_eq!(is_in, may, "{} {way:?} {login:?} {lines}: {status}", door.0);
+                    let status = status(&transport, route, lines);
+                    let is_admitted = ![401, 403, 415, 421].contains(&status);
+                    assert_eq!(
+                        is_admitted, is_allowed,
+                        "{} {route:?} {login:?} {lines}: {status}",
+                        transport.0
+                    );
                 }
             }
         }
@@ -142,7 +149,7 @@ fn snapshot_download_is_denied_to_unknown_digest_user_and_allowed_to_superuser()
         ("digest super:pw", 200),
     ] {
         let login_line = format!("Authorization: {login}");
-        let answer = raw(&server, "GET", "/commands/snapshot", &login_line);
+        let answer = ask_lossy(&server, "GET", "/commands/snapshot", &login_line);
         assert!(
             answer.starts_with(&format!("HTTP/1.1 {status} ")),
             "{login}"
@@ -151,8 +158,8 @@ fn snapshot_download_is_denied_to_unknown_digest_user_and_allowed_to_superuser()
     }
 }
 
-/// As `ask`, for bodies that are no text.
-fn raw(server: &Server, method: &str, path: &str, line: &str) -> String {
+/// Like `ask`, but accepts a response body that is not UTF-8.
+fn ask_lossy(server: &Server, method: &str, path: &str, line: &str) -> String {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head =
@@ -215,8 +222,8 @@ fn admin_output_status_and_log_contain_no_secret() {
     };
     let icfg = shown(page(&server.admin, "/commands/icfg"));
     assert!(icfg.contains("ssl.trustStore.password=(hidden)"), "{icfg}");
-    for way in ["sysp", "conf", "envi", "monitor"] {
-        shown(page(&server.admin, &format!("/commands/{way}")));
+    for command in ["sysp", "conf", "envi", "monitor"] {
+        shown(page(&server.admin, &format!("/commands/{command}")));
     }
     for name in ["envi", "conf"] {
         shown(word(&server.client, name));
@@ -228,7 +235,7 @@ fn admin_output_status_and_log_contain_no_secret() {
         format!("Server {{ {module} required user_bob \"hunter2\"; }};"),
     )
     .unwrap();
-    // Each is wrong in its own way, and the refusal is in the open status.
+    // Each setting is invalid and contains a secret. The reload error appears in the status, which needs no login.
     for (revision, wrong) in [
         ("two", "quorate.operatorDigest=hunter2".to_owned()),
         (
@@ -264,7 +271,7 @@ fn stalled_snapshot_downloads_are_capped_and_time_out() {
         "{SUPER}admin.rateLimiterIntervalInMS=0\nadmin.idleTimeout=4000\njute.maxbuffer=20000000\n"
     ));
     let mut client = Client::connect(&server.client, None).unwrap();
-    // More than sockets hold.
+    // The znode is larger than the socket buffers, so a download that is not read stalls.
     assert_eq!(
         client
             .create("/a", &vec![b'x'; 16_000_000], 0)
@@ -305,7 +312,7 @@ fn stalled_snapshot_downloads_are_capped_and_time_out() {
     assert_eq!(&start, b"ZKSN");
 }
 
-/// A proxy in the pod is a caller on loopback.
+/// Loopback callers are not trusted, because a sidecar proxy also connects from loopback.
 #[test]
 fn operator_managed_server_requires_token_for_mutating_loopback_requests() {
     let dir = tempfile::tempdir().unwrap();
@@ -319,12 +326,12 @@ fn operator_managed_server_requires_token_for_mutating_loopback_requests() {
         "Authorization: Bearer {}",
         String::from_utf8(printed.stdout).unwrap().trim()
     );
-    let is_refused = |way: &AdminRoute, header| {
-        crate::process::ask(&server.admin, way.method, &way.path(), header)
+    let is_refused = |route: &AdminRoute, header| {
+        crate::process::ask(&server.admin, route.method, &route.path(), header)
             .starts_with("HTTP/1.1 401")
     };
-    let changes = |way: &&AdminRoute| {
-        way.method != "GET" || way.path().contains("_reset") || way.path().contains("/set_")
+    let changes = |route: &&AdminRoute| {
+        route.method != "GET" || route.path().contains("_reset") || route.path().contains("/set_")
     };
     // The route for other sites requires a signature instead of a login, and a server outside a site refuses everyone.
     let peer_path = "/v1/site/peer";
@@ -332,20 +339,20 @@ fn operator_managed_server_requires_token_for_mutating_loopback_requests() {
         let response = crate::process::ask(&server.admin, "POST", peer_path, header);
         assert!(response.starts_with("HTTP/1.1 501"), "{response}");
     }
-    let routes = ROUTES.iter().filter(|way| way.path() != peer_path);
+    let routes = ROUTES.iter().filter(|route| route.path() != peer_path);
     let changing: Vec<&AdminRoute> = routes.filter(changes).collect();
     assert!(changing.len() >= 11);
-    for way in changing {
+    for route in changing {
         assert!(
-            is_refused(way, "Accept: */*") && is_refused(way, "Authorization: Bearer 00"),
+            is_refused(route, "Accept: */*") && is_refused(route, "Authorization: Bearer 00"),
             "{}",
-            way.path()
+            route.path()
         );
         assert_eq!(
-            is_refused(way, &token),
-            way.path() == "/commands/restore",
+            is_refused(route, &token),
+            route.path() == "/commands/restore",
             "{}",
-            way.path()
+            route.path()
         );
     }
 }

@@ -17,7 +17,7 @@ use crate::process::{Server, TIMEOUT, ask, free_ports, metric, wait_for, word, w
 use crate::raw_client::Client;
 
 /// Metrics that change under a normal workload with server restarts.
-const AT_WORK: &[&str] = &[
+const UNDER_WORKLOAD: &[&str] = &[
     "approximate_data_size",
     "avg_latency",
     "bytes_received_count",
@@ -127,16 +127,16 @@ const AT_WORK: &[&str] = &[
     "znode_count",
 ];
 
-/// Moved while a leader hears nothing from its followers.
-const IN_SILENCE: &[&str] = &[
+/// Metrics that change while the followers are paused and the leader's requests stall.
+const WITH_PAUSED_FOLLOWERS: &[&str] = &[
     "max_latency",
     "min_latency",
     "outstanding_requests",
     "pending_syncs",
 ];
 
-/// Moved by clients of a server alone.
-const ALONE: &[&str] = &[
+/// Metrics that the clients of a standalone server change.
+const STANDALONE: &[&str] = &[
     "connection_drop_count",
     "connection_drop_probability",
     "connection_token_deficit",
@@ -147,7 +147,7 @@ const ALONE: &[&str] = &[
     "stale_sessions_expired",
 ];
 
-/// Moved by requests that wait for too long.
+/// Metrics that change when requests wait for longer than their session timeout.
 const STALE: &[&str] = &[
     "request_throttle_queue_time_ms",
     "stale_replies",
@@ -155,7 +155,7 @@ const STALE: &[&str] = &[
     "stale_requests_dropped",
 ];
 
-/// Moved in other tests, which name them.
+/// Metrics that other tests cover, as `(metric, file, test function)`.
 const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "restore_error_count",
@@ -239,8 +239,8 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Metrics of Apache's that a server shows with something in them.
-fn moved(server: &Server) -> BTreeSet<String> {
+/// Returns the names of the server's metrics that have a sample above zero.
+fn nonzero_metrics(server: &Server) -> BTreeSet<String> {
     let shown = MetricsScrape::by(server);
     let has = |name: &str, is_summary: bool| {
         let wanted = if is_summary {
@@ -253,8 +253,8 @@ fn moved(server: &Server) -> BTreeSet<String> {
         of.any(|(_, value)| *value > 0.0)
     };
     let types = shown.types.iter();
-    let moved = types.filter(|(name, kind)| has(name, *kind == "summary"));
-    moved.map(|(name, _)| name.clone()).collect()
+    let nonzero_metrics = types.filter(|(name, kind)| has(name, *kind == "summary"));
+    nonzero_metrics.map(|(name, _)| name.clone()).collect()
 }
 
 /// The names of the metrics that have changed so far.
@@ -262,13 +262,14 @@ fn moved(server: &Server) -> BTreeSet<String> {
 struct ChangedMetrics(BTreeSet<String>);
 
 impl ChangedMetrics {
-    /// Waits until some of these servers have moved all that is `expected`, be it one after the other.
+    /// Waits until each `expected` metric has been above zero on at least one of the servers, not necessarily at the same
+    /// time.
     #[track_caller]
     fn all(&mut self, servers: &[&Server], expected: &[&'static str]) {
         let end = Instant::now() + TIMEOUT;
         loop {
             self.0
-                .extend(servers.iter().flat_map(|server| moved(server)));
+                .extend(servers.iter().flat_map(|server| nonzero_metrics(server)));
             let missing: Vec<_> = expected
                 .iter()
                 .filter(|name| !self.0.contains(**name))
@@ -297,12 +298,12 @@ fn get(path: &str, watch: bool) -> Request {
     }
 }
 
-fn done(client: &mut Client, request: &Request) {
+fn call_ok(client: &mut Client, request: &Request) {
     assert_eq!(client.call(request).unwrap().error, 0, "{request:?}");
 }
 
-/// Three voters and an observer, and one that is in no other's list; each with `lines`.
-fn five(dir: &Path, lines: &str) -> Vec<PathBuf> {
+/// Configures three voters, an observer, and a fifth server that is missing from the others' member lists.
+fn five_configs(dir: &Path, lines: &str) -> Vec<PathBuf> {
     let ports: [u16; 20] = free_ports();
     let rows: Vec<&[u16]> = ports.chunks_exact(4).collect();
     let mut members = String::new();
@@ -325,7 +326,7 @@ fn five(dir: &Path, lines: &str) -> Vec<PathBuf> {
     configs.collect()
 }
 
-/// Watches of each kind, and what they wait for.
+/// Sets and triggers a watch for each event type.
 fn watch_and_change(client: &mut Client) {
     let exists = |path: &str| Request::Exists {
         path: path.into(),
@@ -333,23 +334,23 @@ fn watch_and_change(client: &mut Client) {
     };
     client.call(&exists("/w")).unwrap();
     assert_eq!(client.create("/w", b"v", 0).unwrap().error, 0);
-    done(client, &get("/w", true));
-    done(client, &set("/w"));
+    call_ok(client, &get("/w", true));
+    call_ok(client, &set("/w"));
     let children = Request::GetChildren {
         path: "/w".into(),
         watch: true,
     };
-    done(client, &children);
+    call_ok(client, &children);
     assert_eq!(client.create("/w/c", b"v", 0).unwrap().error, 0);
-    done(client, &exists("/w/c"));
+    call_ok(client, &exists("/w/c"));
     let delete = Request::Delete {
         path: "/w/c".into(),
         version: -1,
     };
-    done(client, &delete);
+    call_ok(client, &delete);
 }
 
-/// A namespace with a quota that is used up.
+/// Puts a hard quota on `/q`, and makes a write that exceeds it.
 fn use_up_a_quota(client: &mut Client) {
     assert_eq!(client.create("/q", b"full", 0).unwrap().error, 0);
     let limits = b"count=1,bytes=9=;byteHardLimit=9;countHardLimit=1";
@@ -366,7 +367,7 @@ fn use_up_a_quota(client: &mut Client) {
 fn ensemble_workload_changes_expected_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let [observers] = free_ports();
-    let configs = five(
+    let configs = five_configs(
         dir.path(),
         &format!(
             "observerMasterPort={observers}\nsnapCount=20\nsnapshotSizeFactor=-1\nenforceQuota=true\n\
@@ -377,10 +378,10 @@ fn ensemble_workload_changes_expected_metrics() {
     for server in &mut servers {
         server.wait_serving();
     }
-    let leads = leader_of(&servers[..3]);
-    let [one, other] = [(leads + 1) % 3, (leads + 2) % 3];
+    let leader_index = leader_of(&servers[..3]);
+    let [one, other] = [(leader_index + 1) % 3, (leader_index + 2) % 3];
     let mut client = Client::connect(&servers[one].client, None).unwrap();
-    // An ephemeral makes its session known to all.
+    // Creating an ephemeral znode upgrades the local session to a global one.
     assert_eq!(client.create("/e", b"v", 1).unwrap().error, 0);
     watch_and_change(&mut client);
     use_up_a_quota(&mut client);
@@ -391,30 +392,30 @@ fn ensemble_workload_changes_expected_metrics() {
     for _ in 0..60 {
         client.read().unwrap();
     }
-    // Nothing comes to fire this watch.
-    done(&mut client, &get("/e", true));
-    // One that only its server knows, and one that comes back elsewhere and ends there.
-    let _local = Client::connect(&servers[leads].client, None).unwrap();
+    // This watch is never triggered, so the watch gauges stay above zero.
+    call_ok(&mut client, &get("/e", true));
+    // Open a session that stays local, and another that moves to a second follower and is closed there.
+    let _local = Client::connect(&servers[leader_index].client, None).unwrap();
     let mut second = Client::connect(&servers[one].client, None).unwrap();
     assert_eq!(second.create("/e2", b"v", 1).unwrap().error, 0);
     let mut again = Client::connect(&servers[other].client, Some(&second.session)).unwrap();
-    done(&mut again, &Request::CloseSession);
-    let mut new_client = Server::start(&configs[4]);
-    new_client.wait_serving();
-    // A follower goes and comes back, while the others write.
+    call_ok(&mut again, &Request::CloseSession);
+    let mut joiner = Server::start(&configs[4]);
+    joiner.wait_serving();
+    // A restart resets a server's metrics, so record them before a follower is restarted.
     let mut seen = ChangedMetrics::default();
-    seen.0.extend(servers.iter().flat_map(moved));
+    seen.0.extend(servers.iter().flat_map(nonzero_metrics));
     servers.remove(other).kill();
     servers.insert(other, Server::start(&configs[other]));
     servers[other].wait_serving();
-    done(&mut client, &set("/w"));
+    call_ok(&mut client, &set("/w"));
     let mut every: Vec<&Server> = servers.iter().collect();
-    every.push(&new_client);
-    seen.all(&every, AT_WORK);
+    every.push(&joiner);
+    seen.all(&every, UNDER_WORKLOAD);
 }
 
-/// An ensemble that lets two requests of clients pass at a time; the leader comes first. Sessions are noticed to be
-/// over some time after their time-out, for ticks are long.
+/// Starts an ensemble that throttles to two requests in flight, and returns the leader first. Its long tick delays the expiry
+/// of sessions beyond their timeout.
 fn throttled(dir: &Path, lines: &str) -> Vec<Server> {
     let lines = format!(
         "request_throttle_max_requests=2\nrequest_stale_latency_check=true\n\
@@ -430,8 +431,8 @@ fn throttled(dir: &Path, lines: &str) -> Vec<Server> {
     for server in &mut servers {
         server.wait_serving();
     }
-    let leads = leader_of(&servers);
-    servers.swap(0, leads);
+    let leader_index = leader_of(&servers);
+    servers.swap(0, leader_index);
     servers
 }
 
@@ -441,12 +442,12 @@ fn signal_followers(servers: &[Server], signal: Signal) {
     }
 }
 
-/// Two requests wait for silent followers, and behind them one for longer than its session's time-out. That is
-/// done again until it moves `expected`: the session may be over before.
-fn wait_in_silence(servers: &[Server], expected: &str) -> ChangedMetrics {
+/// Stalls two requests by pausing the followers, so that a third waits in the throttle for longer than its session timeout.
+/// Repeats this until the metric `expected` changes, because the session may expire too early.
+fn stall_requests(servers: &[Server], expected: &str) -> ChangedMetrics {
     let leader = &servers[0];
-    // Not for long: the leader must not lose the silent ones.
-    let comes = |name: &str, at_least: u64| {
+    // The wait is short, so that the leader does not drop the paused followers.
+    let reaches = |name: &str, at_least: u64| {
         let end = Instant::now() + Duration::from_secs(3);
         while Instant::now() < end {
             if metric(leader, name) >= at_least {
@@ -469,19 +470,19 @@ fn wait_in_silence(servers: &[Server], expected: &str) -> ChangedMetrics {
             path: Some("/a".to_owned()),
         };
         let asked = first.send(&set("/a")).is_ok()
-            && comes("outstanding_requests", 1)
+            && reaches("outstanding_requests", 1)
             && first.send(&sync).is_ok()
-            && comes("pending_syncs", 1)
+            && reaches("pending_syncs", 1)
             && last.send(&set("/a")).is_ok()
-            && comes("request_throttle_wait_count", waited + 1);
-        seen.0.extend(moved(leader));
+            && reaches("request_throttle_wait_count", waited + 1);
+        seen.0.extend(nonzero_metrics(leader));
         std::thread::sleep(Duration::from_millis(1100));
         signal_followers(servers, Signal::CONT);
         if asked {
-            // An answer, or the end of the connection.
+            // Wait for a reply or a disconnect. Either is fine.
             drop((first.read(), last.read()));
         }
-        seen.0.extend(moved(leader));
+        seen.0.extend(nonzero_metrics(leader));
     }
     seen
 }
@@ -490,9 +491,9 @@ fn wait_in_silence(servers: &[Server], expected: &str) -> ChangedMetrics {
 fn requests_stalled_by_paused_followers_change_stale_and_throttle_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let servers = throttled(dir.path(), "request_throttle_drop_stale=false\n");
-    let mut seen = wait_in_silence(&servers, "stale_requests");
+    let mut seen = stall_requests(&servers, "stale_requests");
     seen.all(&[&servers[0]], &["request_throttle_queue_time_ms"]);
-    // From here on, nothing is answered at once.
+    // Reset the statistics and delay the only write, so that `min_latency` is above zero.
     let mut client = Client::connect(&servers[0].client, None).unwrap();
     signal_followers(&servers, Signal::STOP);
     word(&servers[0].client, "srst");
@@ -500,14 +501,14 @@ fn requests_stalled_by_paused_followers_change_stale_and_throttle_metrics() {
     std::thread::sleep(Duration::from_millis(20));
     signal_followers(&servers, Signal::CONT);
     client.read().unwrap();
-    seen.all(&[&servers[0]], IN_SILENCE);
+    seen.all(&[&servers[0]], WITH_PAUSED_FOLLOWERS);
 }
 
 #[test]
 fn dropped_requests_and_replies_to_closed_connections_change_stale_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let servers = throttled(dir.path(), "");
-    let mut seen = wait_in_silence(&servers, "stale_requests_dropped");
+    let mut seen = stall_requests(&servers, "stale_requests_dropped");
     let mut client = Client::connect(&servers[0].client, None).unwrap();
     signal_followers(&servers, Signal::STOP);
     client.send(&set("/a")).unwrap();
@@ -527,13 +528,13 @@ fn standalone_client_activity_changes_auth_and_connection_metrics() {
                  ensembleAuthName=orders\nadmin.rateLimiterIntervalInMS=1000000000\n\
                  maxSessionTimeout=1000\n";
     let server = Server::alone(&dir.path().join("a"), lines);
-    for (name, is_heard) in [("orders", true), ("", true), ("invoices", false)] {
+    for (name, is_accepted) in [("orders", true), ("", true), ("invoices", false)] {
         let mut client = Client::connect(&server.client, None).unwrap();
         let auth = Request::Auth {
             scheme: Some("ensemble".into()),
             auth: Some(Bytes::from_static(name.as_bytes())),
         };
-        assert_eq!(client.call(&auth).is_ok(), is_heard, "{name:?}");
+        assert_eq!(client.call(&auth).is_ok(), is_accepted, "{name:?}");
     }
     for status in ["200", "429"] {
         let who = "Authorization: digest super:pw";
@@ -553,12 +554,12 @@ fn standalone_client_activity_changes_auth_and_connection_metrics() {
     let slow = Server::alone(&dir.path().join("b"), tokens);
     let mut seen = ChangedMetrics::default();
     wait_for("a chance to be dropped", || {
-        // Most are refused, which is what moves it.
+        // The throttle refuses most of these connections, which raises the drop probability.
         drop(Client::connect(&slow.client, None));
-        seen.0.extend(moved(&slow));
+        seen.0.extend(nonzero_metrics(&slow));
         seen.0.contains("connection_drop_probability").then_some(())
     });
-    seen.all(&[&server, &slow], ALONE);
+    seen.all(&[&server, &slow], STANDALONE);
 }
 
 #[test]
@@ -574,7 +575,7 @@ fn every_served_apache_metric_is_tested_or_listed_as_inactive() {
     let shown = MetricsScrape::by(&servers[leader_of(&servers)]);
     let names = shown.types.keys().map(String::as_str);
     let served: BTreeSet<&str> = names.filter(|name| !name.starts_with("zk_")).collect();
-    let lists = [AT_WORK, IN_SILENCE, ALONE, STALE].concat();
+    let lists = [UNDER_WORKLOAD, WITH_PAUSED_FOLLOWERS, STANDALONE, STALE].concat();
     let without = INACTIVE_METRICS.iter().map(|idle| idle.name);
     let elsewhere = ELSEWHERE.iter().map(|(name, ..)| *name);
     let all: Vec<&str> = lists.into_iter().chain(without).chain(elsewhere).collect();

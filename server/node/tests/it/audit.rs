@@ -19,7 +19,7 @@ fn config(dir: &Path, file: &Path) -> std::path::PathBuf {
     write_config(dir, client, admin, &lines)
 }
 
-/// The fields of each line, without the time and the session.
+/// Returns the fields of each line of an audit log, without the time, the session and the user.
 pub(crate) fn reported(file: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(file).unwrap();
     let lines = text.lines().map(|line| {

@@ -41,7 +41,7 @@ pub(crate) fn body(answer: &str) -> Value {
     serde_json::from_str(body).unwrap_or_else(|_| panic!("{answer}"))
 }
 
-/// Some nodes, and the end of the session that wrote them.
+/// Creates a znode for each number in `names`, in a new session that it then closes.
 fn write(server: &Server, names: std::ops::Range<u32>) {
     let mut client = Client::connect(&server.client, None).unwrap();
     for name in names {
@@ -51,7 +51,7 @@ fn write(server: &Server, names: std::ops::Range<u32>) {
     assert_eq!(client.call(&Request::CloseSession).unwrap().error, 0);
 }
 
-/// The status with this many transactions: it follows them a moment later.
+/// Waits until the status reports `txns` applied transactions, and returns it. The status may lag behind the replies.
 fn status_at(server: &Server, txns: u32) -> Value {
     let zxid = format!("0x{txns:x}");
     wait_for("a status with all transactions", || {
@@ -76,7 +76,7 @@ pub(crate) fn restore(url: &str, to: &Path, arguments: &[&str]) -> String {
     done(command.output().unwrap())
 }
 
-/// A server that starts from a restored directory, and what it says.
+/// Starts a server from the restored directory `home`, and returns its status.
 fn started(home: &Path) -> Value {
     let [client, admin] = free_ports();
     Server::start(&write_config(home, client, admin, "")).wait_serving()
@@ -105,10 +105,10 @@ fn backup_under_writes_restores_each_recovery_point_exactly() {
     let mut points = Vec::new();
     for round in 0..4 {
         write(&server, round * 30..round * 30 + 30);
-        // Beside the nodes, a session begins and ends.
+        // Each round has 30 creates, and the opening and closing of a session.
         let then = status_at(&server, (round + 1) * 32);
         points.push((then, Timestamp::now()));
-        // Times of transactions are whole milliseconds: the next one must not have the same.
+        // Transaction times have millisecond resolution. The next transaction must be later than this recovery point.
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
     wait_for("the agent", || std::net::TcpStream::connect(&at).ok());
@@ -116,7 +116,7 @@ fn backup_under_writes_restores_each_recovery_point_exactly() {
     let (last, _) = points.last().unwrap();
     assert_eq!(page["archivedZxid"], last["zxidCommitted"], "{page}");
     assert_eq!(page["error"], Value::Null, "{page}");
-    // A remote caller waits for a scheduled upload.
+    // The request of a remote caller does not trigger an upload, but waits for the next scheduled one.
     let page = body(&ask(&at, "POST", "/v1/backup", "Via: proxy"));
     assert_eq!(page["archivedZxid"], last["zxidCommitted"], "{page}");
     wait_for("a proof", || {
@@ -186,7 +186,7 @@ fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
     let dir = tempfile::tempdir().unwrap();
     let (configs, home) = (configs(dir.path()), dir.path().join("s1"));
     let url = format!("file://{}/backup", dir.path().display());
-    // The agent meets the new epoch once without a transaction, and once with some.
+    // After a restart, the backup agent finds the new epoch empty in round 1, and with transactions in round 2.
     for (round, writes_first) in [(0, true), (1, false), (2, true)] {
         let servers = start_all(&configs);
         if writes_first {
@@ -345,7 +345,7 @@ fn non_streaming_snapshot_is_on_disk_when_response_arrives() {
     assert!(said.contains("\n6 nodes;"), "{said}");
 }
 
-/// An ensemble of one voter, with these lines in its configuration.
+/// Configures the only voter of the ensemble `orders`, and returns the path of its `zoo.cfg`.
 fn one_voter(home: &Path) -> std::path::PathBuf {
     let [client, admin, quorum, election] = free_ports();
     let lines = format!(

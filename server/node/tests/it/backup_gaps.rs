@@ -14,7 +14,7 @@ use crate::ensemble::{leader_of, start_all, stop_all, wait_equal, wait_restart_s
 use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// This many writes of `VALUE_LEN` bytes exceed the largest history in memory.
+/// This many writes of `VALUE_LEN` bytes exceed the transactions that a leader keeps in memory.
 const BURST: usize = 200;
 const VALUE_LEN: usize = 100_000;
 
@@ -99,7 +99,7 @@ impl Ensemble {
         }
     }
 
-    /// Begins the backup, and stops its server and its agent.
+    /// Makes a first backup of the last server, and then stops that server and its agent.
     fn back_up_and_leave(&self) {
         let last = self.start_last();
         last.upload();
@@ -126,7 +126,7 @@ impl Ensemble {
         wait_equal(&self.others);
         let status = self.others[0].wait_read();
         let at = Timestamp::now();
-        // Transactions have whole milliseconds, and the next one must be later.
+        // Transaction times have millisecond resolution, and the next transaction must be later than `at`.
         let is_later = || Timestamp::now().as_millisecond() > at.as_millisecond();
         wait_for("the next millisecond", || is_later().then_some(()));
         (at, status["zxidApplied"].as_str().unwrap().to_owned())
@@ -147,7 +147,7 @@ fn server_that_returns_under_writes_leaves_no_gap_in_its_backup() {
         let moment = ensemble.write_burst();
         let has_returned = AtomicBool::new(false);
         let last = std::thread::scope(|scope| {
-            // The limit ends the test if the server does not return.
+            // The limit on writes ends the thread if the backed-up server fails to restart.
             let is_done = |count| has_returned.load(Ordering::Relaxed) || count == 4 * BURST;
             let ensemble = &ensemble;
             scope.spawn(move || ensemble.write_until(is_done));

@@ -64,7 +64,7 @@ fn check_blocks_on_a_log_without_a_snapshot_until_its_advice_is_followed() {
         .unwrap();
     assert!(check(dir.path()).0, "a running server is no obstacle");
     server.terminate();
-    // As ZooKeeper 3.4 leaves a directory until its first snapshot.
+    // Keep only the logs. A data directory of ZooKeeper 3.4 looks like this until its first snapshot.
     for entry in fs::read_dir(dir.path().join("data/version-2"))
         .unwrap()
         .map(Result::unwrap)

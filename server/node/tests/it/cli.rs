@@ -136,7 +136,7 @@ fn control_characters_in_znodes_are_escaped_on_terminal_but_not_in_pipe() {
     }
 }
 
-/// A server alone, and its directory.
+/// Starts a standalone server in a new temporary directory.
 pub(crate) fn alone() -> (Server, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let [client_port, admin] = free_ports();
@@ -145,7 +145,7 @@ pub(crate) fn alone() -> (Server, tempfile::TempDir) {
     (server, dir)
 }
 
-/// Runs one command, or with none those that are `typed`; gives exit code, standard output and standard error.
+/// Runs `quorate cli` with `command`, and `typed` as its input. Returns the exit code, stdout and stderr.
 pub(crate) fn cli(server: &Server, command: &[&str], typed: &str) -> (Option<i32>, String, String) {
     let mut child = quorate()
         .args(["cli", "-server", &server.client])

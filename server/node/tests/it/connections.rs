@@ -17,7 +17,7 @@ use crate::raw_client::Client;
 const FILES: u32 = 200;
 
 /// Number of idle connections that the test opens to each port.
-const CROWD: usize = 220;
+const FLOOD_SIZE: usize = 220;
 
 /// The server, in a shell that sets its limit of open files.
 fn with_few_files() -> Command {
@@ -27,14 +27,14 @@ fn with_few_files() -> Command {
     command
 }
 
-/// Connects without a word, as often as there is an answer.
-fn crowd(port: u16) -> Vec<TcpStream> {
+/// Opens up to `FLOOD_SIZE` connections that send nothing. Stops at the first failure to connect.
+fn flood(port: u16) -> Vec<TcpStream> {
     let address = SocketAddr::from(([127, 0, 0, 1], port));
     let connect = |_| TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok();
-    (0..CROWD).map_while(connect).collect()
+    (0..FLOOD_SIZE).map_while(connect).collect()
 }
 
-/// The number behind `key` in a configuration; of a server line its `n`th.
+/// Returns the `n`th port number in the line of `config` that starts with `key`.
 fn port_of(config: &Path, key: &str, n: usize) -> u16 {
     let text = std::fs::read_to_string(config).unwrap();
     let value = text.lines().find_map(|line| line.strip_prefix(key));
@@ -55,7 +55,7 @@ fn write_for_a_snapshot(client: &mut Client, config: &Path, what: &str) {
     let before = snapshots(config);
     wait_for(what, || {
         for _ in 0..10 {
-            // One that counts up.
+            // Flag 2 creates a sequential znode.
             let created = client.create("/n", b"value", 2).unwrap();
             assert_eq!(created.error, 0, "{what}");
         }
@@ -63,7 +63,7 @@ fn write_for_a_snapshot(client: &mut Client, config: &Path, what: &str) {
     });
 }
 
-/// Three servers with every port that there is.
+/// Configures three servers that also listen on the TLS, metrics and observer master ports.
 fn configs_with_all_ports(dir: &Path) -> Vec<PathBuf> {
     let authority = Authority::new("authority");
     authority
@@ -106,21 +106,21 @@ fn connection_flood_on_any_port_blocks_no_writes_snapshots_probes_or_peers() {
     for server in &mut servers {
         server.wait_serving();
     }
-    let leads = leader_of(&servers);
-    let follows = (leads + 1) % 3;
-    let mut client = Client::connect(&servers[leads].client, None).unwrap();
-    let own_line = format!("server.{}=", leads + 1);
-    let mut crowds = Vec::new();
+    let leader = leader_of(&servers);
+    let follower = (leader + 1) % 3;
+    let mut client = Client::connect(&servers[leader].client, None).unwrap();
+    let own_line = format!("server.{}=", leader + 1);
+    let mut floods = Vec::new();
     for (at, key, n) in [
-        (leads, "admin.serverPort=", 0),
-        (leads, "metricsProvider.httpPort=", 0),
-        (leads, "clientPort=", 0),
-        (leads, "secureClientPort=", 0),
-        (leads, own_line.as_str(), 0),
-        (leads, own_line.as_str(), 1),
-        (follows, "observerMasterPort=", 0),
+        (leader, "admin.serverPort=", 0),
+        (leader, "metricsProvider.httpPort=", 0),
+        (leader, "clientPort=", 0),
+        (leader, "secureClientPort=", 0),
+        (leader, own_line.as_str(), 0),
+        (leader, own_line.as_str(), 1),
+        (follower, "observerMasterPort=", 0),
     ] {
-        crowds.push(crowd(port_of(&configs[at], key, n)));
+        floods.push(flood(port_of(&configs[at], key, n)));
         write_for_a_snapshot(&mut client, &configs[at], key);
         for server in &servers {
             assert!(page(&server.admin, "/livez").contains("200 OK"), "{key}");
@@ -128,21 +128,21 @@ fn connection_flood_on_any_port_blocks_no_writes_snapshots_probes_or_peers() {
         let another = Client::connect(&servers[at].client, None);
         assert!(another.is_ok_and(|client| !client.refused()), "{key}");
     }
-    // A server that comes back gets in beside them.
-    let last = 3 - leads - follows;
-    let crowded = [0, 1].map(|n| crowd(port_of(&configs[leads], &own_line, n)));
+    // A restarted server must be able to rejoin while the leader's quorum and election ports are flooded.
+    let last = 3 - leader - follower;
+    let peer_floods = [0, 1].map(|n| flood(port_of(&configs[leader], &own_line, n)));
     servers.remove(last).kill();
     servers.insert(last, start(&configs[last]));
     servers[last].wait_serving();
     let reached = |limit: &str| {
         let name = format!("zk_limit_reached_total{{limit=\"{limit}\"}}");
-        metric(&servers[leads], &name)
+        metric(&servers[leader], &name)
     };
     for limit in ["admin_connections", "peer_connections", "descriptors"] {
         assert!(reached(limit) > 0, "{limit}");
     }
-    // Nobody is silent for ever.
-    for stream in crowds.into_iter().chain(crowded).flatten() {
+    // The servers must eventually close every idle connection.
+    for stream in floods.into_iter().chain(peer_floods).flatten() {
         let at = format!("{stream:?}");
         assert!(ends(stream).0, "{at}");
     }
@@ -160,25 +160,25 @@ fn client_with_slow_handshake_gets_session_despite_flood_of_later_connections() 
     let mut server = Server::start_by(with_few_files(), &config);
     server.wait_serving();
     let slow = TcpStream::connect(&server.client).unwrap();
-    let _storm = crowd(client);
-    // Connections are accepted in order, so the whole storm precedes this session.
+    let _flood = flood(client);
+    // Connections are accepted in order, so the server has accepted the whole flood before this session.
     assert!(!Client::connect(&server.client, None).unwrap().refused());
     assert!(crate::limits::reached(&server, "descriptors") > 100);
     let slow = Client::open(slow.try_clone().unwrap(), Box::new(slow), None);
     assert!(!slow.unwrap().refused());
 }
 
-/// Whether the server ends the connection by itself; what it said before.
+/// Reads until EOF or a timeout. Returns whether the server closed the connection, and the received text.
 fn ends(mut stream: TcpStream) -> (bool, String) {
     stream.set_read_timeout(Some(TIMEOUT / 3)).unwrap();
     let mut said = Vec::new();
     let outcome = stream.read_to_end(&mut said);
-    let ended = outcome.map_or_else(|e| is_end(e.kind()), |_| true);
+    let ended = outcome.map_or_else(|e| is_disconnect(e.kind()), |_| true);
     (ended, String::from_utf8_lossy(&said).into_owned())
 }
 
-/// Whether an error says that the other side has closed, and not that nothing happens.
-fn is_end(error: ErrorKind) -> bool {
+/// Whether an I/O error means a closed connection rather than a timeout.
+fn is_disconnect(error: ErrorKind) -> bool {
     !matches!(error, ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
@@ -201,11 +201,11 @@ fn idle_admin_connection_times_out_but_event_stream_stays_open() {
     ] {
         let mut stream = connect();
         stream.write_all(said.as_bytes()).unwrap();
-        let (ended, came) = ends(stream);
+        let (ended, received) = ends(stream);
         assert!(ended, "{said:?}");
-        assert!(came.contains(answer), "{said:?}: {came}");
+        assert!(received.contains(answer), "{said:?}: {received}");
     }
-    // Who asks and does not read is let go, too.
+    // A client that sends requests but never reads the responses is disconnected too.
     let mut greedy = connect();
     greedy.set_write_timeout(Some(TIMEOUT / 3)).unwrap();
     let ask = "GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".repeat(100);
@@ -214,23 +214,23 @@ fn idle_admin_connection_times_out_but_event_stream_stays_open() {
             break e;
         }
     };
-    assert!(is_end(error.kind()), "{error}");
-    // Between two pictures passes more time.
+    assert!(is_disconnect(error.kind()), "{error}");
+    // The event stream stays open, although the interval between its events exceeds the idle timeout.
     let mut stream = connect();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
         .write_all(b"GET /v1/overview/stream HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
         .unwrap();
-    let mut came = Vec::new();
+    let mut received = Vec::new();
     let mut buf = [0; 4096];
-    while String::from_utf8_lossy(&came)
+    while String::from_utf8_lossy(&received)
         .matches("event: overview")
         .count()
         < 3
     {
         let len = stream.read(&mut buf).unwrap();
-        assert_ne!(len, 0, "{}", String::from_utf8_lossy(&came));
-        came.extend_from_slice(&buf[..len]);
+        assert_ne!(len, 0, "{}", String::from_utf8_lossy(&received));
+        received.extend_from_slice(&buf[..len]);
     }
 }
 

@@ -26,15 +26,15 @@ use crate::reload::Setup;
 const JAAS: &str = "java.security.auth.login.config";
 
 /// The data of a znode that only the superuser may read.
-const FOR_THE_FEW: &str = "for the few";
+const PROTECTED_DATA: &str = "for the few";
 
-/// `user:password` as it stands in settings.
+/// Hashes `user:password` into the form that the digest settings take.
 fn digest(login: &str) -> String {
     let (user, _) = login.split_once(':').unwrap();
     format!("{user}:{}", STANDARD.encode(Sha1::digest(login)))
 }
 
-/// A client that said who it is by the scheme `digest`.
+/// Connects and authenticates with the scheme `digest`.
 fn log_in(server: &Server, login: &str) -> Client {
     let mut client = Client::connect(&server.client, None).unwrap();
     let request = Request::Auth {
@@ -45,16 +45,16 @@ fn log_in(server: &Server, login: &str) -> Client {
     client
 }
 
-/// What a client may read of the node, or why it may not.
+/// Reads `/a`, and returns its data or the error code.
 fn reads(client: &mut Client) -> Result<Bytes, i32> {
     client.get("/a").unwrap()
 }
 
-/// Whether the admin port shows it to who logs in so.
+/// Whether the admin port returns the data of `/a` to a caller with this digest login.
 fn is_shown(server: &Server, login: &str) -> bool {
     let header = format!("Authorization: digest {login}");
     let answer = ask(&server.admin, "GET", "/v1/znodes?path=/a", &header);
-    let is_shown = answer.contains(FOR_THE_FEW);
+    let is_shown = answer.contains(PROTECTED_DATA);
     let status = if is_shown { "200" } else { "403" };
     assert!(
         answer.starts_with(&format!("HTTP/1.1 {status} ")),
@@ -83,7 +83,7 @@ fn superuser_digests_reload_without_disconnecting_clients() {
     let mut operator = log_in(server, "op:one");
     let create = CreateRequest {
         path: "/a".into(),
-        data: Some(Bytes::from_static(FOR_THE_FEW.as_bytes())),
+        data: Some(Bytes::from_static(PROTECTED_DATA.as_bytes())),
         acl: Some(vec![Acl {
             perms: 31,
             id: Id::new("digest", "nobody:x"),
@@ -117,13 +117,13 @@ fn superuser_digests_reload_without_disconnecting_clients() {
     assert!(reads(&mut log_in(server, "op:two")).is_ok());
     assert!(is_shown(server, "op:two") && !is_shown(server, "op:one"));
     let log = server.log_text();
-    let takes =
+    let expected_line =
         "settings two: applied DigestAuthenticationProvider.superDigest, quorate.operatorDigest of";
-    assert!(log.contains(takes), "{log}");
+    assert!(log.contains(expected_line), "{log}");
 }
 
-/// Whether a name is proven by SASL on a new connection.
-fn is_proven(server: &Server, user: &str, password: &str) -> bool {
+/// Whether a SASL login with this user and password succeeds on a new connection.
+fn sasl_succeeds(server: &Server, user: &str, password: &str) -> bool {
     let mut client = Client::connect(&server.client, None).unwrap();
     let token = Bytes::new();
     let reply = client.call(&Request::Sasl { token }).unwrap();
@@ -138,21 +138,21 @@ fn is_proven(server: &Server, user: &str, password: &str) -> bool {
     last.is_ok_and(|reply| reply.error == 0)
 }
 
-/// The login module of each section, with its options.
+/// Returns a JAAS section that configures `DigestLoginModule` with `options`.
 fn section(name: &str, options: &str) -> String {
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     format!("{name} {{\n {module}\n {options};\n}};\n")
 }
 
-/// Swaps a file, so that nobody reads half of it.
-fn swap(path: &Path, text: &str) {
+/// Replaces a file atomically, so that the server never reads a partial write.
+fn replace_file(path: &Path, text: &str) {
     let aside = path.with_extension("aside");
     std::fs::write(&aside, text).unwrap();
     std::fs::rename(aside, path).unwrap();
 }
 
 fn write_users(path: &Path, options: &str) {
-    swap(path, &section("Server", options));
+    replace_file(path, &section("Server", options));
 }
 
 #[test]
@@ -163,31 +163,31 @@ fn sasl_users_reload_without_restart() {
     let names = format!("{JAAS}={}\n", users.display());
     let setup = Setup::start(&format!("quorate.settings.revision=one\n{names}"));
     let server = &setup.server;
-    assert!(is_proven(server, "bob", "old") && !is_proven(server, "bob", "new"));
+    assert!(sasl_succeeds(server, "bob", "old") && !sasl_succeeds(server, "bob", "new"));
     write_users(&users, "user_bob=\"new\" user_eve=\"hers\"");
     wait_for("the new password", || {
-        is_proven(server, "bob", "new").then_some(())
+        sasl_succeeds(server, "bob", "new").then_some(())
     });
-    assert!(is_proven(server, "eve", "hers") && !is_proven(server, "bob", "old"));
-    // What is wrong with the file is said, and changes nothing.
+    assert!(sasl_succeeds(server, "eve", "hers") && !sasl_succeeds(server, "bob", "old"));
+    // A syntax error in the JAAS file is reported, and the previous users stay valid.
     write_users(&users, "user_bob \"secret\"");
     let refused = wait_for("the refusal", || {
         let status = server.status()?;
         Some(status["settings"]["refused"]["error"].as_str()?.to_owned())
     });
     assert!(refused.contains("jaas.conf:3: expected ="));
-    assert!(is_proven(server, "bob", "new"));
-    // Another super password waits for the next start, and the users with it.
+    assert!(sasl_succeeds(server, "bob", "new"));
+    // A changed SASL super password needs a restart, and holds back the changes to the users until then.
     let other = "SASLAuthenticationProvider.superPassword";
     setup.write(&format!(
         "quorate.settings.revision=two\n{names}{other}=x\n"
     ));
     write_users(&users, "user_bob=\"newer\"");
     setup.waits_for(&json!({"revision": "two", "refused": null, "pending": [other]}));
-    assert!(is_proven(server, "bob", "new") && !is_proven(server, "super", "x"));
+    assert!(sasl_succeeds(server, "bob", "new") && !sasl_succeeds(server, "super", "x"));
     setup.write(&format!("quorate.settings.revision=three\n{names}"));
     setup.waits_for(&json!({"revision": "three", "refused": null, "pending": []}));
-    assert!(is_proven(server, "bob", "newer"));
+    assert!(sasl_succeeds(server, "bob", "newer"));
 }
 
 #[test]
@@ -199,10 +199,10 @@ fn removed_user_cannot_log_in_although_zoo_cfg_is_not_reloaded() {
     let server = &setup.server;
     setup.write("maxClientCnxns=invalid\n");
     for (remaining, removed, password) in [("user_bob=his", "eve", "hers"), ("", "bob", "his")] {
-        assert!(is_proven(server, removed, password));
+        assert!(sasl_succeeds(server, removed, password));
         write_users(&users, remaining);
         wait_for("the removal", || {
-            (!is_proven(server, removed, password)).then_some(())
+            (!sasl_succeeds(server, removed, password)).then_some(())
         });
     }
 }
@@ -215,13 +215,13 @@ fn cli_logs_in_with_its_options_or_the_jaas_file_of_zkcli() {
         ("Server", "user_bob=his"),
         ("Client", "username=bob password=his"),
     ];
-    swap(
+    replace_file(
         &jaas,
         &sections
             .map(|(name, options)| section(name, options))
             .concat(),
     );
-    swap(&password, "\u{feff}his\r\n");
+    replace_file(&password, "\u{feff}his\r\n");
     let setup = Setup::start(&format!(
         "{JAAS}={}\nsessionRequireClientSASLAuth=true\n\
          authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
@@ -285,14 +285,14 @@ fn password_files_reload_without_restart() {
         std::fs::rename(users.join(".new"), users.join(name)).unwrap();
     };
     write_user("bob", "old\n");
-    swap(&root, "one\n");
+    replace_file(&root, "one\n");
     let setup = Setup::start(&format!(
         "quorate.settings.revision=one\nquorate.sasl.usersDir={}\nquorate.superPasswordFile={}\n",
         users.display(),
         root.display()
     ));
     let server = &setup.server;
-    assert!(is_proven(server, "bob", "old") && !is_proven(server, "bob", "new"));
+    assert!(sasl_succeeds(server, "bob", "old") && !sasl_succeeds(server, "bob", "new"));
     let create = CreateRequest {
         path: "/a".into(),
         data: Some(Bytes::new()),
@@ -310,12 +310,12 @@ fn password_files_reload_without_restart() {
 
     write_user("eve", "hers");
     std::fs::remove_file(users.join("bob")).unwrap();
-    swap(&root, "two");
+    replace_file(&root, "two");
     wait_for("the new passwords", || {
         let is_super = reads(&mut log_in(server, "super:two")).is_ok();
-        (is_super && !is_proven(server, "bob", "old")).then_some(())
+        (is_super && !sasl_succeeds(server, "bob", "old")).then_some(())
     });
-    assert!(is_proven(server, "eve", "hers"));
+    assert!(sasl_succeeds(server, "eve", "hers"));
     assert_eq!(reads(&mut admin), Err(-102));
 }
 
@@ -326,7 +326,7 @@ fn quorum_sasl_password_rotates_without_restart() {
     let write = |password: &str| {
         let known = section("QuorumServer", &format!("user_peer=\"{password}\""));
         let own = format!("username=\"peer\" password=\"{password}\"");
-        swap(&users, &(known + &section("QuorumLearner", &own)));
+        replace_file(&users, &(known + &section("QuorumLearner", &own)));
     };
     write("old");
     let configs = configs(dir.path());
@@ -341,20 +341,20 @@ fn quorum_sasl_password_rotates_without_restart() {
     write("new");
     for server in &servers {
         wait_for("the new password", || {
-            let takes = format!("applied {JAAS} of");
-            server.log_text().contains(&takes).then_some(())
+            let expected_line = format!("applied {JAAS} of");
+            server.log_text().contains(&expected_line).then_some(())
         });
     }
-    // One that starts knows nothing but the new one.
+    // A restarted server knows only the new password, so it can rejoin only if the others accept that.
     servers.remove(2).kill();
     let mut back = Server::start(&configs[2]);
     back.wait_serving();
 }
 
-/// What every password of the next test has in it.
+/// A substring of every password in `AllPasswordsSetup`, by which the tests detect a leak.
 const HUSH: &str = "hush";
 
-/// What is looked at on the admin port beside `COMMANDS`.
+/// The admin port's pages that are searched for passwords, in addition to `COMMANDS`.
 const PAGES: [&str; 6] = [
     "/",
     "/metrics",
@@ -364,7 +364,7 @@ const PAGES: [&str; 6] = [
     "/commands",
 ];
 
-/// Below `/commands`.
+/// The admin commands, served below `/commands`, that are searched for passwords.
 const COMMANDS: [&str; 18] = [
     "configuration",
     "connections",
@@ -437,9 +437,9 @@ impl AllPasswordsSetup {
     }
 }
 
-/// Fails when a text has a password in it, or the hash of one.
+/// Asserts that `text` contains neither a password nor a password hash.
 #[track_caller]
-fn is_quiet(what: &str, text: &str) {
+fn assert_no_password(what: &str, text: &str) {
     for hash in ["super:hush-super", "op:hush-operator"].map(digest) {
         let (_, hash) = hash.split_once(':').unwrap();
         assert!(!text.contains(hash), "{what} has the hash {hash}: {text}");
@@ -448,17 +448,17 @@ fn is_quiet(what: &str, text: &str) {
     assert_eq!(line, None, "{what}");
 }
 
-/// Definitions that a Java server would get, in the variable that the scripts of Apache read.
-const DEFINITIONS: &str = "-Dzookeeper.ssl.quorum.keyStore.password=hush-quorum \
+/// System properties with passwords, which the test passes in `SERVER_JVMFLAGS`.
+const JVM_FLAGS: &str = "-Dzookeeper.ssl.quorum.keyStore.password=hush-quorum \
                            -Dzookeeper.ssl.quorum.trustStore.password='hush quorum' \
                            -Djavax.net.ssl.keyStorePassword=hush-java -Dzookeeper.snapCount=77";
 
-/// Logins that are good, and others; returns what the admin port answers.
-fn log_in_anyhow(server: &Server) -> String {
+/// Tries valid and invalid logins on the client and admin ports. Returns the admin port's responses.
+fn try_logins(server: &Server) -> String {
     drop(log_in(server, "super:hush-super"));
     drop(log_in(server, "super:hush-wrong"));
-    assert!(is_proven(server, "bob", "hush-bob"));
-    assert!(!is_proven(server, "bob", "hush-wrong"));
+    assert!(sasl_succeeds(server, "bob", "hush-bob"));
+    assert!(!sasl_succeeds(server, "bob", "hush-wrong"));
     let nonsense = Request::Auth {
         scheme: Some("nonsense".into()),
         auth: Some(Bytes::from_static(b"hush")),
@@ -489,12 +489,12 @@ fn log_in_anyhow(server: &Server) -> String {
 fn no_password_is_shown_anywhere() {
     let full = AllPasswordsSetup::new();
     let config = full.write("quorate.settings.revision=one\n");
-    let mut server = Server::start_with(&config, &[("SERVER_JVMFLAGS", DEFINITIONS)]);
+    let mut server = Server::start_with(&config, &[("SERVER_JVMFLAGS", JVM_FLAGS)]);
     server.wait_serving();
 
-    is_quiet("an answer to a login", &log_in_anyhow(&server));
+    assert_no_password("an answer to a login", &try_logins(&server));
 
-    // Settings that are refused, for what is wrong with a password and for what is beside it.
+    // The error of a refused reload must not show a password, whether a password or another setting is invalid.
     for (bad, named) in [
         ("quorate.operatorDigest=hush-bad", "quorate.operatorDigest"),
         ("maxClientCnxns=many", "maxClientCnxns"),
@@ -506,7 +506,7 @@ fn no_password_is_shown_anywhere() {
             let why = status["settings"]["refused"]["error"].as_str()?;
             why.contains(named).then(|| why.to_owned())
         });
-        is_quiet(bad, &refused);
+        assert_no_password(bad, &refused);
     }
     write_users(&full.users, "user_bob \"hush-bob\"");
     full.write("quorate.settings.revision=three\n");
@@ -517,15 +517,15 @@ fn no_password_is_shown_anywhere() {
     });
 
     for path in PAGES {
-        is_quiet(path, &page(&server.admin, path));
+        assert_no_password(path, &page(&server.admin, path));
     }
     for command in COMMANDS {
         let answer = page(&server.admin, &format!("/commands/{command}"));
         assert!(answer.starts_with("HTTP/1.1 200 "), "{command}: {answer}");
-        is_quiet(command, &answer);
+        assert_no_password(command, &answer);
     }
     for asked in WORDS {
-        is_quiet(asked, &word(&server.client, asked));
+        assert_no_password(asked, &word(&server.client, asked));
     }
     let log = server.log.clone();
     assert!(server.terminate().success());
@@ -534,10 +534,10 @@ fn no_password_is_shown_anywhere() {
         log.contains(" DEBUG ") && log.contains("are refused"),
         "{log}"
     );
-    is_quiet("the log", &log);
+    assert_no_password("the log", &log);
     let audit = std::fs::read_to_string(&full.audit).unwrap();
     assert!(audit.contains("user=super"), "{audit}");
-    is_quiet("the audit log", &audit);
+    assert_no_password("the audit log", &audit);
 }
 
 #[test]
@@ -556,5 +556,5 @@ fn no_refusal_to_start_shows_a_password() {
         assert_ne!(text, "", "{bad}");
         write!(said, "{text}").unwrap();
     }
-    is_quiet("a refusal", &said);
+    assert_no_password("a refusal", &said);
 }

@@ -27,7 +27,7 @@ fn listen(port: u16) -> Option<TcpListener> {
 }
 
 impl Sandbox {
-    /// Reserves ports at the distances that `quorate dev` uses. All are below the range of the other tests.
+    /// Reserves ports at the offsets that `quorate dev` uses. All are below the port range of the other tests.
     fn new() -> Self {
         let offsets = [0, 701, 1701, ADMIN_OFFSET].map(|first| first..first + 3);
         let reserve = |port: u16| {
@@ -52,7 +52,7 @@ impl Sandbox {
         command
     }
 
-    /// Runs `quorate dev` until it has printed its command to try.
+    /// Starts `quorate dev`, and waits for the example command that ends its start-up output.
     fn start(&self, servers: u16) -> Dev {
         let [out, log] = ["out", "log"].map(|name| self.dir.path().join(name));
         let mut command = self.command(servers);

@@ -39,7 +39,7 @@ fn large_request_reserves_budget_before_its_body_arrives() {
     write_frame(&mut half, &hello.encode()).unwrap();
     read_frame(&mut half).unwrap();
     half.write_all(&1200_i32.to_be_bytes()).unwrap();
-    // Until the server has read the length there is room.
+    // The write still succeeds until the server has read the length prefix and reserved the budget.
     let is_taken = || Client::connect(&server.client, None)?.call(&set);
     wait_for("a refusal", || is_taken().is_err().then_some(()));
     drop(half);

@@ -219,7 +219,7 @@ fn restore_drill_exits_with_1_and_warns_if_restored_data_has_digest_mismatch() {
     let production = Production::start();
     let (log, copy) = (production.path("bad.log"), production.path("copy"));
     let mut raw = fs::read(production.path("data/version-2/log.1")).unwrap();
-    // A changed path enters the digest, and the repair makes the record's checksum valid again.
+    // Changing a path in the log causes a digest mismatch. `--recover` then makes the record's checksum valid again.
     let at = raw.windows(7).position(|w| w == b"/orders").unwrap();
     raw[at + 1] = b'O';
     fs::write(&log, raw).unwrap();

@@ -54,7 +54,7 @@ pub(crate) fn wait_restart_snapshots(data: &Path, restarts: u32) {
     });
 }
 
-/// Waits until every server has applied the same and shows the same tree.
+/// Waits until all servers report the same applied zxid and tree digest.
 pub(crate) fn wait_equal(servers: &[Server]) {
     wait_for("equal trees", || {
         let pages: Vec<_> = servers.iter().map(Server::status).collect::<Option<_>>()?;
@@ -85,7 +85,7 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     }
     wait_equal(&servers);
 
-    // The leader goes; the two that are left elect another and serve.
+    // Kill the leader. The other two servers must elect a new one and accept writes.
     let leader = leader_of(&servers);
     let lost = servers.remove(leader);
     lost.kill();
@@ -97,12 +97,12 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
             .filter(|r| r.error == 0 || r.error == -110)
     });
     assert!(after.error == 0 || after.error == -110);
-    // It comes back and catches up.
+    // The former leader restarts and catches up.
     servers.push(Server::start(&configs[leader]));
     servers[2].wait_serving();
     wait_equal(&servers);
 
-    // All of them at once.
+    // Kill and restart the whole ensemble.
     for server in servers {
         server.kill();
     }
@@ -166,7 +166,7 @@ fn without_a_quorum_probes_answer_and_sessions_are_refused() {
 fn server_with_duplicate_id_is_reported_and_joins_when_first_is_gone() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
-    // Server 3 starts last, so that it follows.
+    // Server 3 starts last, so that it becomes a follower.
     let mut servers = vec![Server::start(&configs[0]), Server::start(&configs[1])];
     servers[0].wait_serving();
     servers.push(Server::start(&configs[2]));

@@ -7,7 +7,7 @@ use crate::raw_client::Client;
 fn security_setting_in_apache_env_file_is_applied() {
     for name in ["java.env", "zookeeper-env.sh", "environment"] {
         let dir = tempfile::tempdir().unwrap();
-        // As an editor on Windows saves it.
+        // The file has a byte order mark and CRLF line ends, as if saved on Windows.
         let text = "\u{feff}export SERVER_JVMFLAGS=\"-javaagent:/a.jar \\\r\n -Dzookeeper.enforce.auth.enabled=true\"\r\n\
                     JVMFLAGS=-Dzookeeper.enforce.auth.schemes=digest\r\n";
         std::fs::write(dir.path().join(name), text).unwrap();

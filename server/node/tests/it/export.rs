@@ -9,7 +9,7 @@ use crate::process::{Server, metric, quorate, wait_for};
 
 const HEADER: &str = "{\"format\":\"quorate-export\",\"version\":1}\n";
 
-/// Has a read-only parent, and a name that sorts between a sibling and its child.
+/// The znodes of an export file. They include a read-only parent, and a name that sorts between a sibling and its child.
 const NODES: &str = r#"{"path":"/"}
 {"path":"/a","data":"two\nlines Ċ","acl":["world:anyone:r"]}
 {"path":"/a/binary","base64":"AP8="}

@@ -72,7 +72,7 @@ fn has(server: &Server, path: &str) -> bool {
     client.get(path).unwrap().is_ok()
 }
 
-/// Gives a server a vote, from the config in force on; returns the version of the new one.
+/// Adds the voter in `line` by a reconfiguration, and returns the new config version.
 fn add(leader: &Server, line: &str) -> u64 {
     let body = format!("{{\"joining\": [\"{line}\"]}}");
     let mut stream = TcpStream::connect(&leader.admin).unwrap();
@@ -96,7 +96,8 @@ fn version(server: &Server) -> u64 {
     u64::from_str_radix(version, 16).unwrap()
 }
 
-/// A server applies what the two others have logged, and can be killed before it has logged that itself.
+/// Waits until a transaction log contains `path`. A server can apply a write that the two others have logged before it has
+/// logged the write itself.
 pub(crate) fn wait_in_log(data: &Path, path: &str) {
     wait_for("the write in the log", || {
         let mut files = fs::read_dir(data.join("version-2")).unwrap();
@@ -137,7 +138,7 @@ fn survivor_serves_after_forced_recovery_and_newer_server_rejoins_after_accept_l
     wait_equal(&servers);
     wait_in_log(&pods.home(1).join("data"), "/before");
     servers.into_iter().for_each(Server::kill);
-    // The others go on without the first.
+    // Servers 2 and 3 commit a write that server 1 lacks.
     let mut others = [2, 3].map(|id| pods.start(id, &all, ""));
     others
         .iter_mut()
@@ -145,7 +146,7 @@ fn survivor_serves_after_forced_recovery_and_newer_server_rejoins_after_accept_l
     write(&others[0], "/later");
     others.into_iter().for_each(Server::kill);
 
-    // The first alone, also after it was killed, and with the list from before.
+    // Force server 1 to be the only voter. It must keep that membership after a restart with the old member list.
     let mut first = pods.start(1, &[1], FORCED);
     first.wait_serving();
     write(&first, "/after");
@@ -155,7 +156,7 @@ fn survivor_serves_after_forced_recovery_and_newer_server_rejoins_after_accept_l
     first.wait_serving();
     assert_eq!(version(&first), forced);
 
-    // The second has more, and the third has lost its volume.
+    // Server 2 has a write that server 1 lacks, and server 3 has lost its volume.
     wipe(&pods.home(3).join("data"));
     let mut second = pods.start(2, &[1], FORCED);
     let mut third = pods.start(3, &[1], FORCED);
@@ -177,7 +178,7 @@ fn survivor_serves_after_forced_recovery_and_newer_server_rejoins_after_accept_l
         assert_eq!(found, [true, true, false]);
     }
 
-    // They get their votes back, and start again with them.
+    // Servers 2 and 3 become voters again, and remain voters after a restart.
     let versions = [2, 3].map(|id| add(&servers[0], &pods.line(id)));
     assert!(forced < versions[0] && versions[0] < versions[1]);
     servers.into_iter().for_each(Server::kill);

@@ -10,8 +10,8 @@ use rustls::{ClientConnection, StreamOwned};
 use crate::process::{Server, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// Two members that speak TLS with each other and look at names. The first has written something, so that it is
-/// elected and the second dials it; `elsewhere` has a certificate for another host.
+/// Configures two members with quorum TLS and host name verification. Server 1 has more data, so it is elected and server 2
+/// dials it. The server with the id `elsewhere` gets a certificate for another host.
 fn members(dir: &Path, elsewhere: usize, extra: &str) -> [PathBuf; 2] {
     let authority = Authority::new("authority");
     let trusted = dir.join("ca.pem");
@@ -66,7 +66,7 @@ fn quorum_tls_verifies_host_names_on_both_dialing_and_accepting_side() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         let servers = members(dir.path(), elsewhere, "").map(|config| Server::start(&config));
-        // The second dials the first.
+        // Server 2 dials server 1. The server that checks the wrong certificate logs the refusal.
         let [first, second] = &servers;
         let who = if elsewhere == 2 { first } else { second };
         wait_for("a refusal", || who.log_text().contains(why).then_some(()));
@@ -135,7 +135,8 @@ fn server_dialed_by_name_is_accepted_if_its_version_one_certificate_has_its_addr
         for (n, config) in (1..).zip(&configs) {
             let own = authority.sign_version_one(if n == 1 { address } else { "127.0.0.1" }, 2090);
             own.write(&dir.path().join(format!("{n}.pem")));
-            // As in Compose files, the own line has a wildcard, so the server does not know its host.
+            // As in Compose files, the server's own `server.N` line has a wildcard address, so the server does not know its
+            // host.
             let text = std::fs::read_to_string(config).unwrap();
             let text = text.replace(
                 &format!("server.{n}=127.0.0.1"),

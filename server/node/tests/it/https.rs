@@ -34,7 +34,7 @@ impl Setup {
             dir.path().display()
         );
         let server = Server::start(&write_config(dir.path(), client, admin, &keys));
-        // The status may be for others only.
+        // Wait for the client port, because the status page may require HTTPS or a client certificate.
         wait_for("a session", || Client::connect(&server.client, None).ok());
         Self {
             dir,
@@ -56,7 +56,7 @@ impl Setup {
         Ok(answer)
     }
 
-    /// Whether HTTPS is answered.
+    /// Whether `GET /livez` succeeds over HTTPS with this client config.
     fn answers(&self, config: &Arc<ClientConfig>) -> bool {
         self.ask(config)
             .is_ok_and(|answer| answer.starts_with("HTTP/1.1 200 OK") && answer.ends_with("ok"))

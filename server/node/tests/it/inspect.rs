@@ -10,7 +10,7 @@ use zk_wire::{StatPersisted, Zxid};
 use crate::process::{Server, free_ports, quorate, write_config};
 use crate::raw_client::Client;
 
-/// A data directory with ten creates in one log; gives it and the log.
+/// Runs a server that logs ten creates. Returns its data directory and its only log file.
 fn written(dir: &Path) -> (PathBuf, PathBuf) {
     let [client, admin] = free_ports();
     let config = write_config(dir, client, admin, "");
@@ -28,7 +28,7 @@ fn written(dir: &Path) -> (PathBuf, PathBuf) {
     (data, log)
 }
 
-/// Runs it: exit code, standard output, standard error.
+/// Runs `quorate inspect`, and returns the exit code, stdout and stderr.
 fn inspect(words: &[&str], path: &Path) -> (i32, String, String) {
     let output = quorate()
         .arg("inspect")
@@ -87,7 +87,7 @@ fn log_corruption_is_reported_and_repaired_only_in_copy() {
     let (code, _, errors) = inspect(&out, &log);
     assert_eq!(code, 0, "{errors}");
     assert_eq!(fs::read(&other).unwrap(), fs::read(&fixed).unwrap());
-    // What it says is still not what the writer had: only the digests can tell.
+    // The repaired log has valid checksums but still the corrupted data, which only the tree digests reveal.
     fs::rename(&fixed, &log).unwrap();
     let (code, _, errors) = inspect(&["data-dir"], &data);
     assert_eq!(code, 1);

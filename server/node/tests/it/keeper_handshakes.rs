@@ -28,7 +28,8 @@ pub(crate) const VARIANTS: [Variant; 4] = [
     variant(true, true),
 ];
 
-/// Returns ClickHouse's connect request. `version` is the last byte of the version, and the inserted bytes.
+/// Returns ClickHouse's connect request. `version` is the last byte of the protocol version, followed by the flag bytes of
+/// that version.
 fn connect_request(version: &[u8]) -> Vec<u8> {
     let (timeout, password) = (30_000_i32.to_be_bytes(), 16_i32.to_be_bytes());
     let head = [0, 0, 0, 45, 0, 0, 0];
@@ -246,7 +247,7 @@ fn keeper_session(server: &Server, variant: Variant) -> (Session, usize) {
     (session, str::from_utf8(&limit).unwrap().parse().unwrap())
 }
 
-/// Returns a multiRead of missing nodes whose frame has `len` bytes.
+/// Returns a multiRead of missing znodes whose frame has `len` bytes.
 fn multi_read(session: &Session, len: usize) -> BytesMut {
     let part = |name_len| KeeperRead {
         path: format!("/{}", "x".repeat(name_len)),
@@ -254,7 +255,7 @@ fn multi_read(session: &Session, len: usize) -> BytesMut {
         kind: ReadKind::Exists,
     };
     let frame = |parts| session.frame(3, &Request::KeeperRead(Batch::Multi(parts)));
-    // A part has 15 bytes besides the name.
+    // Each operation of the multiRead takes 15 bytes besides the znode's name.
     let room = len - frame(vec![part(0)]).len();
     let mut parts = vec![part(985); room / 1000];
     parts.push(part(room % 1000));
@@ -366,7 +367,7 @@ fn stalled_multi_reads_of_the_maximum_size_do_not_block_other_large_requests() {
     let (mut other, limit) = keeper_session(&server, VARIANTS[0]);
     let mut start = multi_read(&other, limit);
     start.truncate(100_000);
-    // Together they would exceed the budget, if each reserved the memory that it needs once decoded.
+    // These stalled requests would exceed the memory budget if each reserved its decoded size in advance.
     let _stalled = [(); 8].map(|()| {
         let (mut session, _) = keeper_session(&server, VARIANTS[0]);
         let received = metric(&server, "bytes_received_count");

@@ -19,7 +19,7 @@ fn certificate(pem: &str) -> Certificate {
     Certificate::from_der(&der).unwrap()
 }
 
-/// Writes a store of type PKCS#12, whole or not at all.
+/// Writes a PKCS#12 store atomically.
 fn write(path: &Path, entry: KeyStoreEntry, password: &str) {
     let mut store = KeyStore::new();
     store.add_entry("one", entry);
@@ -49,7 +49,7 @@ fn replaced_key_store_is_loaded_without_restart_once_password_file_matches() {
     let [keys, password, trusted] =
         ["keystore.jks", "password", "truststore.p12"].map(|name| dir.path().join(name));
     let authority = Authority::new("authority");
-    // keytool writes PKCS#12 under this name, too.
+    // The store is PKCS#12 despite its name `keystore.jks`, as those of current versions of keytool are.
     write(&keys, own(&authority.sign("first", 2090)), "hush-one");
     std::fs::write(&password, "hush-one\n").unwrap();
     let known = KeyStoreEntry::Certificate(certificate(&authority.pem));
@@ -84,7 +84,7 @@ fn replaced_key_store_is_loaded_without_restart_once_password_file_matches() {
     assert!(!server.log_text().contains("hush"));
 }
 
-/// As `openssl req -x509` makes it: signed by itself, and marked as an authority's.
+/// Returns a self-signed certificate with the CA flag, like those of `openssl req -x509`.
 fn self_signed(name: &str, last_year: i32) -> SignedCertificate {
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);

@@ -10,7 +10,7 @@ use zk_wire::client::Request;
 use crate::process::{Server, TIMEOUT, free_ports, metric, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// A server with `lines` in its configuration; the directory goes when it is dropped.
+/// Starts a standalone server with `lines` in its configuration, in a new temporary directory.
 pub(crate) fn server(lines: &str) -> (Server, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let [client, admin] = free_ports();
@@ -27,7 +27,7 @@ fn set(path: &str, len: usize) -> Request {
     }
 }
 
-/// How often a limit was reached.
+/// Returns the metric that counts how often `limit` was reached.
 pub(crate) fn reached(server: &Server, limit: &str) -> u64 {
     metric(
         server,
@@ -35,7 +35,7 @@ pub(crate) fn reached(server: &Server, limit: &str) -> u64 {
     )
 }
 
-/// What a four-letter word answers; empty when the connection was refused.
+/// Returns the response to a four-letter word, which is empty if the server rejected the connection.
 fn word(address: &str, word: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -80,7 +80,7 @@ fn request_over_large_request_byte_budget_is_rejected() {
     let (server, _dir) = server("largeRequestThreshold=1000\nlargeRequestMaxBytes=1500\n");
     let mut client = Client::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
-    // One after the other they have room, whatever they add up to.
+    // Sequential large requests succeed, although their sum exceeds the budget.
     for _ in 0..3 {
         assert_eq!(client.call(&set("/a", 1200)).unwrap().error, 0);
     }
@@ -110,7 +110,7 @@ fn frame_over_jute_maxbuffer_closes_connection() {
     let (server, _dir) = server("jute.maxbuffer=5000\n");
     let mut client = Client::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
-    // 8 of the header, 6 of the path, 4 of the data's length, 4 of the version.
+    // Besides the data, the frame has 22 bytes: header 8, path 6, data length 4, version 4.
     assert_eq!(client.call(&set("/a", 4978)).unwrap().error, 0);
     assert_eq!(reached(&server, "request_size"), 0);
     assert!(client.call(&set("/a", 4979)).is_err());
@@ -165,7 +165,7 @@ fn requests_over_throttle_wait_time_get_throttled_error_and_are_not_applied() {
     let waited = metric(&server, "request_throttle_wait_count");
     assert!(waited >= throttled as u64);
     assert_eq!(reached(&server, "throttle"), waited);
-    // What was late was not done.
+    // The znode's version counts the applied writes, which must exclude the throttled ones.
     let reply = wait_for("an answer in time", || {
         let exists = Request::Exists {
             path: "/a".into(),

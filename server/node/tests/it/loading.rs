@@ -11,7 +11,7 @@ fn loading_server_is_live_but_not_ready_and_reports_no_zxid() {
     let config = write_config(dir.path(), client, admin, "quorate.ensembleId=orders\n");
     let files = dir.path().join("data/version-2");
     std::fs::create_dir(&files).unwrap();
-    // A snapshot that takes as long as the test wants: nobody writes to this pipe.
+    // The snapshot is a FIFO without a writer, so loading it blocks forever.
     let snapshot = files.join("snapshot.1");
     nix::unistd::mkfifo(&snapshot, nix::sys::stat::Mode::S_IRWXU).unwrap();
     let mut server = Server::start(&config);

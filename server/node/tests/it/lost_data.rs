@@ -170,7 +170,8 @@ fn accept_loss_command_fails_on_empty_server_and_succeeds_on_server_with_most_da
     assert!(has(&mut damaged, "/old"));
 }
 
-/// A server with a wiped disk that heard such votes would take itself for a founder, and vote as if it had lost nothing.
+/// A server with a wiped disk that received the first election's votes would take the ensemble for new, and vote as if it had
+/// lost no data.
 #[test]
 fn servers_that_serve_do_not_repeat_the_votes_with_which_they_founded_the_ensemble() {
     let dir = tempfile::tempdir().unwrap();

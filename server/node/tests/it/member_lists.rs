@@ -201,8 +201,7 @@ impl CaseFiles {
         Self { configs, texts }
     }
 
-    /// Writes the files as somebody did who knows nothing of what the servers wrote, with `more` lines where the
-    /// members are.
+    /// Rewrites the original files, discarding the servers' changes to them, and appends `more` to the member list.
     fn write(&self, more: &str) {
         for (path, text) in &self.texts {
             let has_members = text.lines().any(|line| line.starts_with("server."));
@@ -211,7 +210,7 @@ impl CaseFiles {
         }
     }
 
-    /// Starts all, writes a node, and finds those of before; stops them.
+    /// Starts the servers, checks the znodes of the earlier rounds, creates those of this round, and stops the servers.
     fn run(&self, name: &str, outcome: Outcome, round: usize) {
         let mut servers: Vec<Server> = self.configs.iter().map(|c| Server::start(c)).collect();
         for server in &mut servers {
@@ -225,7 +224,7 @@ impl CaseFiles {
             assert!(found.is_ok(), "{name}: round {before} is lost in {round}");
         }
         for n in 0..6 {
-            // So many that a snapshot with the members in it is written.
+            // Six writes trigger a snapshot, which contains the membership.
             let path = format!("/round-{round}{}", "x".repeat(n));
             assert_eq!(client.create(&path, b"", 0).unwrap().error, 0, "{name}");
         }
@@ -249,7 +248,7 @@ fn check(name: &str, case: &Case) {
     written.run(name, case.outcome, 1);
     written.write("");
     written.run(name, case.outcome, 2);
-    // A list with a version in its name is that of a reconfiguration, and nobody's to change.
+    // A dynamic file with a version in its name comes from a reconfiguration, and must not be edited by hand.
     let has_version = matches!(case.lines, MemberListFile::Dynamic(_)) && case.lines != GUIDE;
     if case.outcome == Members && !has_version {
         let [quorum, election] = free_ports();

@@ -49,7 +49,7 @@ fn new_session_over_limit_is_rejected_but_existing_session_reconnects() {
     assert_eq!(back.session.session, first.session.session);
 }
 
-/// Memory of a server, MiB.
+/// Returns the resident memory of a server in MiB.
 fn resident(server: &Server) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"));
@@ -77,14 +77,14 @@ fn watch_memory_is_released_after_client_disconnects() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn resident_memory_stays_bounded_over_6000_small_sequential_writes() {
-    // In memory: the time of so many flushes is not what is tested.
+    // Use tmpfs, because 6,000 fsyncs on a disk would make the test slow.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let configs = configs(dir.path());
     let servers = start_all(&configs);
     let follower = &servers[(leader_of(&servers) + 1) % servers.len()];
     let mut client = Client::connect(&follower.client, None).unwrap();
     let before: Vec<u64> = servers.iter().map(resident).collect();
-    // A page of memory for each would be 23 MiB.
+    // If each write retained a 4 KiB page, memory would grow by 23 MiB.
     for n in 0..6_000 {
         assert_eq!(
             client.create(&format!("/{n}"), b"data", 0).unwrap().error,

@@ -78,7 +78,7 @@ pub(crate) struct MetricsScrape {
 }
 
 impl MetricsScrape {
-    /// Reads the page of a server; it must be well formed.
+    /// Fetches and parses the server's `/metrics`, and asserts that it is well formed.
     pub(crate) fn by(server: &Server) -> Self {
         let answer = page(&server.admin, "/metrics");
         let (_, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -114,8 +114,8 @@ impl MetricsScrape {
     }
 }
 
-/// Names, types and meanings in the table of the page.
-fn promised() -> Vec<(&'static str, &'static str, &'static str)> {
+/// Returns the name, type and description of each metric in the reference page.
+fn documented() -> Vec<(&'static str, &'static str, &'static str)> {
     let rows = PAGE.lines().filter(|line| line.starts_with("| `zk_"));
     rows.map(|row| {
         let row = row.trim_start_matches("| ").trim_end_matches(" |");
@@ -137,27 +137,27 @@ fn ensemble(dir: &std::path::Path) -> Vec<Server> {
 fn served_metrics_match_docs_and_include_apache_names() {
     let dir = tempfile::tempdir().unwrap();
     let servers = ensemble(dir.path());
-    let leads = leader_of(&servers);
-    let follows = (leads + 1) % 3;
-    let mut client = Client::connect(&servers[follows].client, None).unwrap();
+    let leader_index = leader_of(&servers);
+    let follower_index = (leader_index + 1) % 3;
+    let mut client = Client::connect(&servers[follower_index].client, None).unwrap();
     assert_eq!(client.create("/a", b"v", 0).unwrap().error, 0);
     wait_for("the room on the disks", || {
         let known = |s: &Server| MetricsScrape::by(s).has("zk_disk_free_bytes");
         servers.iter().all(known).then_some(())
     });
     wait_for("three voters in sync", || {
-        let synced = MetricsScrape::by(&servers[leads]).samples["zk_synced_voters"];
+        let synced = MetricsScrape::by(&servers[leader_index]).samples["zk_synced_voters"];
         (synced >= 3.0).then_some(())
     });
     let (leader, follower) = (
-        MetricsScrape::by(&servers[leads]),
-        MetricsScrape::by(&servers[follows]),
+        MetricsScrape::by(&servers[leader_index]),
+        MetricsScrape::by(&servers[follower_index]),
     );
-    let promised = promised();
-    assert!(promised.len() > 40, "{promised:?}");
-    let all: BTreeMap<&str, &str> = promised.iter().map(|(n, kind, _)| (*n, *kind)).collect();
+    let documented = documented();
+    assert!(documented.len() > 40, "{documented:?}");
+    let all: BTreeMap<&str, &str> = documented.iter().map(|(n, kind, _)| (*n, *kind)).collect();
     assert_eq!(leader.own(), all);
-    let of_all = promised.iter();
+    let of_all = documented.iter();
     let of_all = of_all
         .filter(|(_, kind, meaning)| *kind != "gauge" || !meaning.starts_with("Leader:"))
         .map(|(name, kind, _)| (*name, *kind))
@@ -187,29 +187,29 @@ fn served_metrics_match_docs_and_include_apache_names() {
 fn leader_reports_growing_lag_of_paused_follower() {
     let dir = tempfile::tempdir().unwrap();
     let servers = ensemble(dir.path());
-    let leads = leader_of(&servers);
-    let stands = (leads + 1) % 3;
+    let leader_index = leader_of(&servers);
+    let paused = (leader_index + 1) % 3;
     let of = |what: &str| {
         let name = format!(
             "zk_member_{what}{{member=\"{}\",role=\"voter\"}}",
-            stands + 1
+            paused + 1
         );
         move |shown: &MetricsScrape| shown.samples.get(&name).copied()
     };
     let (txns, seconds, synced) = (of("lag_txns"), of("lag_seconds"), of("synced"));
-    let leader = &servers[leads];
-    let level = || {
+    let leader = &servers[leader_index];
+    let caught_up = || {
         let shown = MetricsScrape::by(leader);
         let of_it = (txns(&shown)?, seconds(&shown)?, synced(&shown)?);
         (of_it == (0.0, 0.0, 1.0)).then_some(())
     };
-    wait_for("a level follower", level);
-    servers[stands].signal(Signal::STOP);
+    wait_for("a level follower", caught_up);
+    servers[paused].signal(Signal::STOP);
     let mut client = Client::connect(&leader.client, None).unwrap();
     for n in 0..5 {
         assert_eq!(client.create(&format!("/n{n}"), b"v", 0).unwrap().error, 0);
     }
-    // It is let go after syncLimit.
+    // The lag is reported only until `syncLimit` has passed and the leader drops the follower.
     let mut ages = Vec::new();
     let missing = wait_for("a lag that grows", || {
         let shown = MetricsScrape::by(leader);
@@ -223,8 +223,8 @@ fn leader_reports_growing_lag_of_paused_follower() {
     let learners = page["learners"].as_array().unwrap().iter();
     let lags: BTreeSet<u64> = learners.map(|l| l["lagTxns"].as_u64().unwrap()).collect();
     assert!(lags.len() == 2, "one of the two is behind: {page}");
-    servers[stands].signal(Signal::CONT);
-    wait_for("a level follower again", level);
+    servers[paused].signal(Signal::CONT);
+    wait_for("a level follower again", caught_up);
 }
 
 #[test]
@@ -252,21 +252,21 @@ fn monitor_command_flattens_labelled_metrics_and_keeps_legacy_election_names() {
     assert_eq!(metric(&server, "zk_outstanding_requests_limit"), 1000);
 }
 
-/// CPU time that a server has used, ms.
+/// Returns the CPU time that a server has used, in ms.
 fn cpu_ms(server: &Server) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", server.pid())).unwrap();
-    // The name of the program, in brackets, may have blanks.
+    // The program's name, in parentheses, may contain spaces.
     let (_, fields) = stat.rsplit_once(") ").unwrap();
     let fields: Vec<&str> = fields.split(' ').collect();
     let ticks: u64 = fields[11..13]
         .iter()
         .map(|t| t.parse::<u64>().unwrap())
         .sum();
-    // Linux tells programs hundredths of a second.
+    // `/proc` reports CPU time in hundredths of a second.
     ticks * 10
 }
 
-/// So that who scrapes every second takes less than a hundredth of one processor, whatever else it does.
+/// With this bound, one scrape per second costs less than 1 % of a core.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_scrape_takes_less_than_ten_milliseconds_of_a_processor() {

@@ -10,7 +10,7 @@ use crate::process::{Server, TIMEOUT, free_ports, write_config};
 /// The server's limit on concurrent overview streams.
 const STREAMS_MAX: usize = 16;
 
-/// Opens a stream; gives its status and what follows.
+/// Opens an overview stream. Returns the HTTP status line, and a reader for the rest of the response.
 fn open(server: &Server) -> (String, BufReader<TcpStream>) {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -23,7 +23,7 @@ fn open(server: &Server) -> (String, BufReader<TcpStream>) {
     (first, reader)
 }
 
-/// The next overview of a stream.
+/// Reads the next event of an overview stream, and returns its JSON data.
 fn next(reader: &mut BufReader<TcpStream>) -> serde_json::Value {
     loop {
         let mut line = String::new();

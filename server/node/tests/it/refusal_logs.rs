@@ -14,7 +14,7 @@ fn say(server: &Server, bytes: &[u8]) {
     let mut stream = TcpStream::connect(&server.client).unwrap();
     stream.write_all(bytes).unwrap();
     let mut answer = Vec::new();
-    // A reset tells the same.
+    // The server may also end the connection with a reset, which is a read error.
     if stream.read_to_end(&mut answer).is_ok() {
         assert!(answer.is_empty(), "{answer:?}");
     }

@@ -21,7 +21,7 @@ fn recorded(name: &str) -> String {
     fs::read_to_string(released(name)).unwrap()
 }
 
-/// Three servers, each with a copy of the released data directory.
+/// Starts three servers, each from a copy of the released version's data directory.
 fn start(dir: &Path) -> Vec<Server> {
     let configs = configs(dir);
     let identity = configs[0].with_file_name("data/quorate.identity");
@@ -87,7 +87,7 @@ fn admin_routes_json_fields_and_metrics_of_earlier_release_are_still_served() {
     for line in recorded("routes.txt").lines() {
         let mut words = line.split(' ');
         let route = words.next().unwrap();
-        // Keeps the session, which some of the fields describe.
+        // This read keeps the session alive, because some of the checked fields describe a session.
         client.get("/a").unwrap().unwrap();
         let answer = page(&leader.admin, route);
         assert!(answer.starts_with("HTTP/1.1 200 "), "{route}: {answer}");

@@ -30,7 +30,7 @@ impl Setup {
         }
     }
 
-    /// Swaps the file as a kubelet does: another one gets its name.
+    /// Replaces `zoo.cfg` atomically by a rename, as the kubelet does.
     pub(crate) fn write(&self, lines: &str) {
         let aside = self.dir.path().join("aside");
         std::fs::create_dir_all(&aside).unwrap();
@@ -42,7 +42,7 @@ impl Setup {
         std::fs::rename(&new, &self.file).unwrap();
     }
 
-    /// Waits until the status has this about the settings.
+    /// Waits until the `settings` field of the status equals `expected`.
     pub(crate) fn waits_for(&self, expected: &Value) {
         wait_for("the settings", || {
             let status = self.server.status()?;
@@ -73,15 +73,15 @@ fn runtime_settings_reload_without_disconnecting_clients() {
     assert_eq!(metric(&setup.server, "zk_settings_applied_total"), 1);
     assert_eq!(metric(&setup.server, "zk_settings_refused_total"), 0);
     let log = setup.server.log_text();
-    let takes = "settings two: applied 4lw.commands.whitelist, maxClientCnxns of";
-    assert!(log.contains(takes), "{log}");
+    let expected_line = "settings two: applied 4lw.commands.whitelist, maxClientCnxns of";
+    assert!(log.contains(expected_line), "{log}");
     assert!(
         log.contains("these settings need a restart: snapCount"),
         "{log}"
     );
 }
 
-/// A pod may come to another zone; whoever writes the file then changes no setting.
+/// When a pod moves to another zone, its `zoo.cfg` gets the new zone but keeps its settings revision.
 #[test]
 fn availability_zone_change_is_reloaded_without_new_settings_revision() {
     let setup = Setup::start("quorate.settings.revision=one\nquorate.zone=a\n");
@@ -117,7 +117,7 @@ fn reload_with_one_invalid_value_applies_no_setting_and_reports_error() {
     let _clients = [(); 2].map(|()| Client::connect(&setup.server.client, None).unwrap());
     assert_eq!(metric(&setup.server, "zk_settings_refused_total"), 1);
     assert_eq!(metric(&setup.server, "zk_settings_applied_total"), 0);
-    // What was there before is as good as something new.
+    // Restoring the previous revision clears the error, as a new valid revision does.
     setup.write("quorate.settings.revision=one\n");
     setup.waits_for(&json!({"revision": "one", "refused": null, "pending": []}));
     setup.write("quorate.settings.revision=three\nmaxClientCnxns=7\n");
@@ -128,19 +128,19 @@ fn reload_with_one_invalid_value_applies_no_setting_and_reports_error() {
 #[test]
 fn config_without_revision_is_not_reloaded() {
     let setup = Setup::start("maxClientCnxns=5\n");
-    let looks = Setup::start("quorate.settings.revision=one\n");
+    let reloading = Setup::start("quorate.settings.revision=one\n");
     let status = setup.server.status().unwrap();
     assert_eq!(status["settings"], Value::Null);
     setup.write("quorate.settings.revision=two\nmaxClientCnxns=6\n");
-    // Meanwhile one that looks finds two changes.
+    // Wait until a second server, which has a revision, has reloaded twice. By then the first would have reloaded too.
     for revision in ["two", "three"] {
-        looks.write(&format!("quorate.settings.revision={revision}\n"));
-        looks.waits_for(&json!({"revision": revision, "refused": null, "pending": []}));
+        reloading.write(&format!("quorate.settings.revision={revision}\n"));
+        reloading.waits_for(&json!({"revision": revision, "refused": null, "pending": []}));
     }
     assert!(setup.word("conf").contains("\nmaxClientCnxns=5\n"));
 }
 
-/// What the admin port says of the levels of the log.
+/// Returns the response of `GET /v1/log/level`.
 fn levels(setup: &Setup) -> Value {
     let page = crate::process::page(&setup.server.admin, "/v1/log/level");
     let (_, body) = page.split_once("\r\n\r\n").unwrap();

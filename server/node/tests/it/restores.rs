@@ -16,7 +16,7 @@ use crate::raw_client::Client;
 
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
-/// Head and body of the answer to the superuser.
+/// Sends an HTTP request as the superuser, and returns the head and the body of the response.
 fn exchange(server: &Server, line: &str, body: &[u8]) -> (String, Vec<u8>) {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -42,7 +42,7 @@ fn upload(server: &Server, snapshot: &[u8], status: u16, says: &str) {
     );
 }
 
-/// The snapshot of a server with `/a`, and with what `fill` writes.
+/// Returns the snapshot of a server that has `/a` and the znodes that `fill` creates.
 fn snapshot(fill: impl FnOnce(&mut Client)) -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(
@@ -62,7 +62,7 @@ fn get(server: &Server, path: &str) -> Result<Bytes, i32> {
         .unwrap()
 }
 
-/// `quorate restore` of `/a` into the server whose files are in `home`.
+/// Returns the `quorate restore` command that restores `/a` from `snapshot` into the server whose files are in `home`.
 fn command(snapshot: &[u8], home: &Path, server: &Server) -> Command {
     let file = home.join("earlier");
     std::fs::write(&file, snapshot).unwrap();

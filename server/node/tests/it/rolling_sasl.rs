@@ -7,7 +7,8 @@ use crate::ensemble::{configs, wait_equal};
 use crate::process::Server;
 use crate::raw_client::Client;
 
-/// Takes each step on all servers, beginning with the one at the index `first`. Every restarted server must accept a write.
+/// Enables quorum SASL in three rolling restarts that begin with the server at index `first`. Every restarted server must
+/// accept a write.
 fn turn_on_sasl(first: usize) {
     let dir = tempfile::tempdir().unwrap();
     let jaas = dir.path().join("jaas.conf");

@@ -18,7 +18,7 @@ use world::{
     version, wait_failure,
 };
 
-/// Starts the voters of `EAST` and the standby `WEST`, with a registry and the znode `/before`.
+/// Starts the primary site `EAST` and the standby site `WEST`, and creates the site registry and the znode `/before`.
 fn primary_and_standby(world: &World) -> (Vec<Server>, Vec<Server>) {
     let east = world.start_voters(&EAST, "");
     let west = world.start_standby(&WEST, &EAST);
@@ -36,7 +36,7 @@ fn epoch(server: &Server) -> u64 {
     server.status().unwrap()["epoch"].as_u64().unwrap()
 }
 
-/// Waits until a server serves without a vote under the config that a recovery in `epoch` forced.
+/// Waits until a server serves as a non-voter under the membership that a recovery in `epoch` forced.
 fn wait_fenced(server: &Server, epoch: u64) {
     let status = wait_for("the forced config", || {
         server
@@ -339,7 +339,8 @@ fn server_does_not_adopt_membership_config_from_unrelated_ensemble() {
     register(&world, &[&east[0]], &registry("one", &[("east", &[11])]));
     let before = east[0].status().unwrap();
 
-    // Each server answers a call only after it has compared the configs. The first is made without a lineage.
+    // Two unrelated ensembles contact server 11, which compares memberships before it responds. Server 1 has no lineage
+    // (ensemble identity), and server 21 gets a different one.
     let unproven = world.start(1, &(world.forced(1, 1) + &world.seeds(&[11])));
     wait_for("the yield", || {
         let status = unproven.status();

@@ -66,7 +66,7 @@ fn values_that_the_tree_has_too_do_not_count() {
     let (server, _dir) = server(SMALL_BUDGET);
     let _writer = writer(&server, 20);
     let mut clients: Vec<Client> = (0..30).map(|_| connect(&server)).collect();
-    // More than the kernel buffers.
+    // The replies exceed the kernel's socket buffers, so they queue up in the server.
     let sent: Vec<_> = clients
         .iter_mut()
         .map(|c| request(c, (0..20).map(get)))

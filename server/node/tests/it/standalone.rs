@@ -112,7 +112,7 @@ fn pipeline_of_2000_requests_exceeding_in_flight_limit_is_answered_in_order() {
         data: Some("x".into()),
         version: -1,
     };
-    // More than one connection may have under way, and few enough for the socket buffers.
+    // 2,000 requests exceed the in-flight limit of a connection, but fit into the socket buffers.
     let sent: Vec<i32> = (0..2000).map(|_| client.send(&set).unwrap()).collect();
     let answered: Vec<i32> = sent.iter().map(|_| client.read().unwrap().xid).collect();
     assert_eq!(sent, answered);

@@ -20,7 +20,7 @@ const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n
 
 const PRIVATE: &str = "a-private-value";
 
-/// Anonymous, another tenant, a revoked password, the current password, and an administrator.
+/// The logins to try: anonymous, another tenant, a revoked password, the current password, and an administrator.
 const CALLERS: [Option<&str>; 5] = [
     None,
     Some("zktenant.shop.other:pw"),
@@ -108,7 +108,7 @@ fn request(server: &Server, route: &str, caller: Option<&str>) -> char {
     };
     stream.take(limit).read_to_end(&mut answer).unwrap();
     let answer = String::from_utf8_lossy(&answer);
-    // This route answers anybody who may log in, and leaves out what the ACL hides.
+    // `/v1/znodes` responds to every valid login and omits the data that the ACL hides, so only the data counts as access.
     let is_answered = !matches!(&answer[9..12], "401" | "403") && !route.ends_with("/v1/znodes");
     letter(is_answered, &answer)
 }

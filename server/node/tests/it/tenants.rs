@@ -71,7 +71,7 @@ fn apply_once(server: &Server, name: &str, action: &TenantAction) -> TenantReply
     serde_json::from_str(&reply.ok().unwrap()).unwrap()
 }
 
-/// Repeats the request, as the operator does.
+/// Sends a tenant request until the server no longer replies `Repeat`, as the operator does.
 fn apply(server: &Server, name: &str, action: &TenantAction) -> TenantReply {
     wait_for("the tenant", || {
         Some(apply_once(server, name, action)).filter(|reply| *reply != TenantReply::Repeat)
@@ -122,7 +122,8 @@ fn rotated_tenant_password_keeps_access_to_old_nodes_and_the_old_one_works_until
         let mut connected = log_in(&server, name, scheme, "first").unwrap();
         provision(&server, name, password_login(name, scheme, "second", false));
         assert_eq!(["first", "second"].map(writes), [false, true], "{scheme}");
-        // The manual and the message of `Isolated` state this limit.
+        // A connection that logged in before the revocation keeps its access. The manual and the `Isolated` condition state
+        // this.
         connected.set(&path, b"").unwrap();
         assert_eq!(
             apply(&server, name, &TenantAction::Release),

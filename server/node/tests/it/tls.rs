@@ -25,7 +25,7 @@ struct Setup {
 }
 
 impl Setup {
-    /// Starts a server that has both ports, with `extra` lines.
+    /// Starts a server with a plaintext and a TLS client port, and the `extra` lines in its configuration.
     fn start(extra: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new("first authority");
@@ -114,7 +114,7 @@ fn client_with_trusted_certificate_can_read_and_write() {
         let name = format!("zk_tls_certificate_{end}_seconds{{listener=\"client\"}}");
         setup.metric(&name)
     };
-    // The year 2090, after seventy years.
+    // The certificate expires in 2090, and these metrics are Unix times.
     assert!(certificate("not_after") > 3_700_000_000);
     assert!(certificate("not_before") < 2_000_000_000);
 }
@@ -163,7 +163,7 @@ fn rejected_handshakes_are_logged_with_client_address_and_reason() {
         &from,
         "does not accept this server's certificate (alert UnknownCA)",
     ]);
-    // A plain client, and one that says a four-letter word.
+    // A plaintext client on the TLS port.
     let socket = TcpStream::connect(&setup.secure).unwrap();
     let from = socket.local_addr().unwrap().to_string();
     assert!(Client::open(socket.try_clone().unwrap(), Box::new(socket), None).is_err());
@@ -171,7 +171,7 @@ fn rejected_handshakes_are_logged_with_client_address_and_reason() {
     assert_eq!(setup.metric("unsuccessful_handshake"), 4);
     assert_eq!(setup.metric("auth_failed_count"), 3);
     assert_eq!(setup.metric("zk_tls_plain_refused_total"), 1);
-    // Nobody took anything from those who may come in.
+    // The rejected handshakes do not affect a client with a valid certificate.
     let alice = setup.authority.sign("alice", 2090);
     setup
         .connect(&client_config(&setup.authority, Some(&alice)))
@@ -254,7 +254,7 @@ fn unified_port_serves_plaintext_tls_and_four_letter_words() {
         stream.read_to_string(&mut answer).unwrap();
         assert_eq!(answer, "imok", "tls: {tls}");
     }
-    // `want` is no licence for a certificate that is shown and bad.
+    // With `clientAuth=want` a certificate is optional, but an untrusted one is still rejected.
     let eve = Authority::new("other").sign("eve", 2090);
     let (socket, stream) = dial(address, &client_config(&setup.authority, Some(&eve))).unwrap();
     assert!(Client::open(socket, stream, None).is_err());
@@ -293,8 +293,8 @@ impl WriteLoad {
         }
     }
 
-    /// Waits until some more writes are through.
-    fn goes_on(&self) {
+    /// Waits until more than 20 further writes have succeeded.
+    fn wait_for_progress(&self) {
         let before = self.writes.load(Relaxed);
         wait_for("writes", || {
             (self.writes.load(Relaxed) > before + 20).then_some(())
@@ -325,8 +325,7 @@ fn certificate_and_authority_are_renewed_under_load() {
     let alice = client_config(first, Some(&first.sign("alice", 2090)));
     let load = WriteLoad::start(setup.connect(&alice).unwrap());
 
-    // A new authority is trusted beside the old one, then the server's certificate is its, then the
-    // old one goes: the order in which it is done everywhere.
+    // The usual CA rotation: trust both CAs, switch the server's certificate to the new CA, then remove the old CA.
     let second = Authority::new("second authority");
     replace(
         &setup.file("ca.pem"),
@@ -335,7 +334,7 @@ fn certificate_and_authority_are_renewed_under_load() {
     wait_for("the first renewal", || {
         (setup.metric("zk_tls_reloads_total") == 1).then_some(())
     });
-    load.goes_on();
+    load.wait_for_progress();
     let bob = second.sign("bob", 2090);
     setup.connect(&client_config(first, Some(&bob))).unwrap();
     setup.connect(&alice).unwrap();
@@ -345,7 +344,7 @@ fn certificate_and_authority_are_renewed_under_load() {
         &both(&second.sign("server again", 2090)),
     );
     setup.logged(&["TLS: certificates renewed", "CN=server again,O=Acme"]);
-    load.goes_on();
+    load.wait_for_progress();
     setup.connect(&client_config(&second, Some(&bob))).unwrap();
     assert!(
         setup.connect(&alice).is_err(),
@@ -356,7 +355,7 @@ fn certificate_and_authority_are_renewed_under_load() {
     wait_for("the third renewal", || {
         (setup.metric("zk_tls_reloads_total") == 3).then_some(())
     });
-    load.goes_on();
+    load.wait_for_progress();
     let late = client_config(&second, Some(&first.sign("late", 2090)));
     assert!(setup.connect(&late).is_err(), "its authority is gone");
     setup.logged(&["CN=late", "issued by \"CN=first authority\""]);
@@ -394,7 +393,7 @@ fn invalid_renewed_certificate_files_are_rejected_and_old_ones_stay_in_use() {
             reason,
         ]);
         setup.connect(&alice).unwrap();
-        load.goes_on();
+        load.wait_for_progress();
         replace(&path, &good);
     }
     std::fs::remove_file(setup.file("ca.pem")).unwrap();

@@ -12,7 +12,7 @@ use crate::raw_client::Client;
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// The parts of a whole, by their names.
+/// Returns the sorted names of the child spans of `whole`.
 fn parts<'a>(spans: &'a [Span], whole: &Span) -> Vec<&'a str> {
     let parts = spans.iter().filter(|span| span.parent == whole.id);
     let mut names: Vec<&str> = parts.map(|span| span.name.as_str()).collect();
@@ -27,11 +27,11 @@ fn of<'a>(spans: &'a [Span], name: &str) -> Option<&'a Span> {
 #[test]
 fn follower_exports_stage_spans_for_write_but_not_for_read() {
     let runtime = Runtime::new().unwrap();
-    let taker = runtime.block_on(TestCollector::start()).unwrap();
+    let collector = runtime.block_on(TestCollector::start()).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let lines = format!(
         "quorate.traces.endpoint=http://{}\nquorate.traces.ratio=1\nquorate.zone=a\n",
-        taker.address()
+        collector.address()
     );
     let configs = configs(dir.path());
     for config in &configs {
@@ -41,7 +41,8 @@ fn follower_exports_stage_spans_for_write_but_not_for_read() {
     let servers = start_all(&configs);
     let leader = leader_of(&servers);
     let follower = (leader + 1) % 3;
-    // Without the third one, a write waits for the log of this one.
+    // With the other follower paused, a commit needs the traced follower's log write, so its `log` span ends within the
+    // request.
     servers[(leader + 2) % 3].signal(Signal::STOP);
     let mut client = Client::connect(&servers[follower].client, None).unwrap();
     let created = client.create("/orders", b"v", 0).unwrap();
@@ -52,7 +53,9 @@ fn follower_exports_stage_spans_for_write_but_not_for_read() {
         let write = of(spans, "create").is_some_and(|span| parts(spans, span).len() >= 3);
         write && of(spans, "getData").is_some()
     };
-    let spans = runtime.block_on(taker.wait_until(SOON, wanted)).unwrap();
+    let spans = runtime
+        .block_on(collector.wait_until(SOON, wanted))
+        .unwrap();
     let (write, read) = (
         of(&spans, "create").unwrap(),
         of(&spans, "getData").unwrap(),

@@ -37,7 +37,7 @@ enum Step {
     },
 }
 
-/// Takes a page apart: what to do, and the lines for the configuration.
+/// Parses a Markdown page into its steps and the extra `zoo.cfg` lines for its server.
 fn parse(page: &str) -> (Vec<Step>, String) {
     let (mut steps, mut config) = (Vec::new(), String::new());
     let mut lines = (1..).zip(page.lines());
@@ -63,7 +63,7 @@ fn parse(page: &str) -> (Vec<Step>, String) {
     (steps, config)
 }
 
-/// Takes a console block apart.
+/// Parses a `console` block into commands and their expected output.
 fn commands(block: &[(usize, &str)], steps: &mut Vec<Step>) {
     let mut in_output = false;
     for (number, line) in block {
@@ -92,22 +92,22 @@ fn commands(block: &[(usize, &str)], steps: &mut Vec<Step>) {
     }
 }
 
-/// Whether the lines that came are those that the page shows.
-fn matches(shown: &[&str], came: &[&str]) -> bool {
+/// Whether the actual output matches the documented output, in which `...` is a wildcard.
+fn matches(shown: &[&str], actual: &[&str]) -> bool {
     match shown.split_first() {
-        None => came.is_empty(),
-        Some((&"...", rest)) => (0..=came.len()).any(|n| matches(rest, &came[n..])),
-        Some((line, rest)) => came
+        None => actual.is_empty(),
+        Some((&"...", rest)) => (0..=actual.len()).any(|n| matches(rest, &actual[n..])),
+        Some((line, rest)) => actual
             .split_first()
             .is_some_and(|(first, behind)| line_matches(line, first) && matches(rest, behind)),
     }
 }
 
-fn line_matches(shown: &str, came: &str) -> bool {
+fn line_matches(shown: &str, actual: &str) -> bool {
     let Some((head, rest)) = shown.split_once("...") else {
-        return shown == came;
+        return shown == actual;
     };
-    came.strip_prefix(head).is_some_and(|behind| {
+    actual.strip_prefix(head).is_some_and(|behind| {
         let starts = (0..=behind.len()).filter(|n| behind.is_char_boundary(*n));
         starts.into_iter().any(|n| line_matches(rest, &behind[n..]))
     })
@@ -132,7 +132,7 @@ struct ProcessGroups(Vec<rustix::process::Pid>);
 impl Drop for ProcessGroups {
     fn drop(&mut self) {
         for group in &self.0 {
-            // Most are empty by now, which is what an error says.
+            // Killing fails for the groups that have no process left, which most are.
             rustix::process::kill_process_group(*group, rustix::process::Signal::KILL).ok();
         }
     }
@@ -154,8 +154,7 @@ impl Page {
         replace_numbers(text, &self.ports.each_ref().map(String::as_str), &PORTS)
     }
 
-    /// Runs a command to its end; its output goes through a file, so that what it leaves in the
-    /// background holds nothing up.
+    /// Runs a command until it exits. The output goes to a file, because a background process would keep a pipe open.
     fn run(&mut self, command: &str) -> (Option<i32>, String) {
         let log = self.dir.path().join(".output");
         let file = File::create(&log).unwrap();
@@ -187,7 +186,7 @@ impl Page {
     }
 }
 
-/// Runs a page; gives what is not as it says.
+/// Runs the examples of a page, and returns a description of the first mismatch.
 fn run(path: &Path) -> Option<String> {
     let (steps, config) = parse(&fs::read_to_string(path).unwrap());
     if !steps.iter().any(|step| matches!(step, Step::Run { .. })) {
@@ -214,13 +213,13 @@ fn run(path: &Path) -> Option<String> {
                 command,
                 output,
             } => {
-                let (code, came) = page.run(&command);
+                let (code, actual) = page.run(&command);
                 let shown_lines: Vec<&str> = output.lines().collect();
-                let came_lines: Vec<&str> = came.lines().collect();
-                if code != Some(0) || !matches(&shown_lines, &came_lines) {
+                let actual_lines: Vec<&str> = actual.lines().collect();
+                if code != Some(0) || !matches(&shown_lines, &actual_lines) {
                     let at = path.display();
                     return Some(format!(
-                        "{at}:{line}: $ {command}\nshown:\n{output}\ncame, exit code {code:?}:\n{came}"
+                        "{at}:{line}: $ {command}\nshown:\n{output}\ncame, exit code {code:?}:\n{actual}"
                     ));
                 }
             }
@@ -274,9 +273,9 @@ fn port_substitution_in_doc_examples_replaces_whole_numbers_only_once() {
 
 #[test]
 fn ellipsis_in_expected_output_matches_any_text() {
-    let check = |shown: &str, came: &str| {
-        let (shown, came): (Vec<_>, Vec<_>) = (shown.lines().collect(), came.lines().collect());
-        matches(&shown, &came)
+    let check = |shown: &str, actual: &str| {
+        let (shown, actual): (Vec<_>, Vec<_>) = (shown.lines().collect(), actual.lines().collect());
+        matches(&shown, &actual)
     };
     assert!(check("a\n...\nd", "a\nb\nc\nd"));
     assert!(check("...", ""));

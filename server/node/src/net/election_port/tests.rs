@@ -21,7 +21,7 @@ struct Server {
     address: String,
 }
 
-/// The servers `1..=n`, of which those in `running` accept.
+/// Creates the election ports of the servers in `running`, in an ensemble with the ids `1..=n`.
 async fn servers(n: i64, running: &[i64]) -> BTreeMap<i64, Server> {
     let mut listeners = BTreeMap::new();
     let mut text = String::new();
@@ -102,7 +102,7 @@ async fn next(server: &mut Server) -> (Sid, i64) {
     }
 }
 
-/// A peer made by hand.
+/// Connects to an election port as the server `sid`, and sends the initial message.
 async fn hello(address: &str, sid: i64) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let message = InitialMessage {
@@ -184,7 +184,7 @@ async fn membership_change_closes_connections_of_removed_members_only() {
 async fn member_unaware_of_its_new_address_is_dialed_back_at_advertised_address() {
     let mut servers = servers(2, &[1, 2]).await;
     let (one, two) = (servers[&1].port.clone(), servers[&2].port.clone());
-    // Server 2 knows that server 1 is to move; server 1 does not, and nobody listens there.
+    // Server 2 already has a new address for server 1, on which nothing listens yet. Server 1 does not know about it.
     let elsewhere = HostPort {
         host: "127.0.0.1".into(),
         port: 1,
@@ -224,7 +224,7 @@ async fn bind_failure_on_one_address_keeps_other_listeners_open() {
     let free = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = free.local_addr().unwrap().port();
     drop(free);
-    // The first is no address of this machine.
+    // 192.0.2.1 is not a local address, so binding to it fails.
     let binds = ["192.0.2.1", "127.0.0.1"].map(|host| bind(host, port));
     let running = tokio::spawn(run(two.clone(), binds.to_vec(), Some(1)));
     let address = format!("127.0.0.1:{port}");
@@ -256,7 +256,7 @@ fn advertised_addresses_exclude_wildcards_and_port_zero_and_are_capped() {
 async fn peer_that_connects_late_receives_only_newest_queued_vote() {
     let servers = servers(3, &[2]).await;
     let two = &servers[&2];
-    // Larger ids are dialed only to be dialed back; nothing is sent before they do.
+    // A server with a larger id is dialed only to make it dial back, so the votes stay queued until it connects.
     for round in 1..=5 {
         two.port.notify(Sid(3), &vote(round));
     }
@@ -312,7 +312,7 @@ async fn joiner_that_advertises_a_wildcard_address_is_answered() {
 async fn garbage_closes_only_its_own_connection_and_unknown_joiner_is_answered() {
     let mut servers = servers(3, &[2]).await;
     let address = servers[&2].address.clone();
-    // A server that is to join is heard and answered.
+    // A joining server, which is not a member yet, can send and receive votes.
     let mut joiner = hello(&address, 9).await;
     joiner.write_all(&frame(&vote(3))).await.unwrap();
     assert_eq!(next(servers.get_mut(&2).unwrap()).await, (Sid(9), 3));
@@ -330,7 +330,7 @@ async fn garbage_closes_only_its_own_connection_and_unknown_joiner_is_answered()
         peer.write_i32(len).await.unwrap();
         assert!(is_closed(peer).await, "{len}");
     }
-    // An undecodable message in a whole frame is skipped; the next one counts.
+    // An undecodable message in a complete frame is skipped, and the next message is delivered.
     let mut peer = hello(&address, 3).await;
     let mut frames = BytesMut::from(&[0, 0, 0, 1, 9][..]);
     frames.extend_from_slice(&frame(&vote(4)));

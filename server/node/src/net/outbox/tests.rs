@@ -144,7 +144,7 @@ async fn bytes_stay_in_order_whichever_thread_writes_them() {
     let near = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
     let (near, far) = tokio::join!(near, listener.accept());
     let (near, mut far) = (near.unwrap(), far.unwrap().0);
-    // Small, so that many writes are partial.
+    // A small send buffer makes many writes partial.
     socket2::SockRef::from(&near)
         .set_send_buffer_size(64 * 1024)
         .unwrap();
@@ -182,7 +182,7 @@ async fn bytes_stay_in_order_whichever_thread_writes_them() {
 
     let expected: Vec<u8> = (0..NUMBERS).flat_map(u32::to_be_bytes).collect();
     let mut read = vec![0; expected.len()];
-    // Before the queue is finished, which would make up for a lost wake-up.
+    // Read before calling `finish`, whose wake-up of the writer would hide a lost one.
     let reading = tokio::io::AsyncReadExt::read_exact(&mut far, &mut read);
     timeout(Duration::from_secs(60), reading)
         .await

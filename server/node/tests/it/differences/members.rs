@@ -11,7 +11,7 @@ use crate::raw_client::Client;
 
 const NO_AUTH: i32 = -102;
 
-/// An ensemble of one, with `lines`; and what lets an observer join that never comes.
+/// Starts a one-server ensemble with `lines`. Also returns a reconfig request that adds an observer, which is never started.
 fn one_of_one(dir: &Path, lines: &str) -> (Server, Request) {
     let [
         client,

@@ -10,7 +10,7 @@ use rustls::{ClientConnection, HandshakeKind, StreamOwned};
 
 use crate::process::Server;
 
-/// A server that takes TLS on its only port, from clients of `authority`.
+/// Starts a server whose client port accepts TLS, with client certificates from `authority`.
 fn secured(dir: &Path, authority: &Authority) -> Server {
     let [keys, trusted] = ["server.pem", "ca.pem"].map(|name| dir.join(name));
     authority.sign("server", 2090).write(&keys);
@@ -34,7 +34,7 @@ fn no_tls_session_is_resumed() {
     let server = secured(dir.path(), &authority);
     let alice = authority.sign("alice", 2090);
     for version in rustls::ALL_VERSIONS {
-        // It remembers the sessions that it may resume.
+        // The client config caches TLS sessions, so the second connection would resume one if the server allowed it.
         let config = client_config_of(&authority, Some(&alice), &[version]);
         for _ in 0..2 {
             let tls = ClientConnection::new(config.clone(), name()).unwrap();

@@ -45,7 +45,7 @@ fn promote(world: &World) -> (Server, u64) {
     (promoted, lost_in)
 }
 
-/// Returns the settings that send the calls to the servers `ids` to the admin port of server 1, which is down.
+/// Returns settings that make the servers `ids` unreachable, by naming the admin port of the stopped server 1 as theirs.
 fn unreachable(world: &World, ids: &[u8]) -> String {
     let port = world.ports[&1].admin;
     let line = |id| format!("quorate.site.adminPort.{id}={port}\n");

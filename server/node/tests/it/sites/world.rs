@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::process::{Server, TIMEOUT, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// The ids of the first site, and of the second.
+/// The server ids of the first site. `WEST` has those of the second.
 pub(super) const EAST: [u8; 3] = [11, 12, 13];
 pub(super) const WEST: [u8; 2] = [1, 21];
 
@@ -50,7 +50,7 @@ impl World {
         };
         for id in world.ports.keys() {
             fs::create_dir_all(world.home(*id)).unwrap();
-            // The two sites differ in the line break, which is not part of the secret.
+            // The secret files of the two sites differ in a trailing newline, which the servers must ignore.
             world.set_secret(
                 *id,
                 if EAST.contains(id) {
@@ -85,7 +85,7 @@ impl World {
         ids.iter().map(|id| self.line(*id) + "\n").collect()
     }
 
-    /// The lines with which the operator makes `id` the only voter after a forced recovery in `epoch`.
+    /// Returns the `zoo.cfg` lines with which the operator makes `id` the only voter after a forced recovery in `epoch`.
     pub(super) fn forced(&self, id: u8, epoch: u64) -> String {
         format!(
             "{}quorate.members.version={:x}\n",
@@ -151,7 +151,7 @@ impl World {
         serving(ids.iter().map(|id| self.start(*id, &lines)))
     }
 
-    /// Starts static members that belong to no site, like servers on machines, and waits until they serve.
+    /// Starts static members that belong to no site, like servers outside Kubernetes, and waits until they serve.
     pub(super) fn start_external(&self, ids: &[u8], lines: &str) -> Vec<Server> {
         serving(ids.iter().map(|id| {
             let (home, own) = (self.home(*id), self.ports[id]);
@@ -206,7 +206,7 @@ pub(super) fn survey(server: &Server, check_reachability: bool) -> Survey {
     })
 }
 
-/// Builds a registry in which each site has its servers on 127.0.0.1.
+/// Builds a site registry in which each site has its servers on 127.0.0.1.
 pub(super) fn registry(lineage: &str, sites: &[(&str, &[u8])]) -> Value {
     let record = |(name, ids): &(&str, &[u8])| {
         let servers: BTreeMap<u8, &str> = ids.iter().map(|id| (*id, "127.0.0.1")).collect();
@@ -218,7 +218,7 @@ pub(super) fn registry(lineage: &str, sites: &[(&str, &[u8])]) -> Value {
     json!({"lineage": lineage, "sites": sites.iter().map(record).collect::<BTreeMap<_, _>>()})
 }
 
-/// Creates the registry through the first of `servers`, and waits until all have saved its lineage.
+/// Creates the site registry through the first of `servers`, and waits until all have saved it in `quorate.site`.
 pub(super) fn register(world: &World, servers: &[&Server], registry: &Value) {
     let write = json!({"fromVersion": null, "registry": registry});
     let (status, body) = post(servers[0], REGISTRY_PATH, &write);
