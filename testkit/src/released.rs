@@ -29,6 +29,17 @@ pub fn all() -> Result<Vec<Release>> {
         .collect()
 }
 
+/// Returns the release with the commit `first` and all later ones, for tests of a feature that `first` introduced.
+///
+/// # Errors
+/// Fails if `first` is not a release, or a release has not been built.
+pub fn since(first: &str) -> Result<Vec<Release>> {
+    let mut releases = all()?;
+    let index = releases.iter().position(|release| release.commit == first);
+    let index = index.with_context(|| format!("{first} is not a released commit"))?;
+    Ok(releases.split_off(index))
+}
+
 /// Returns the newest release.
 ///
 /// # Errors

@@ -1,6 +1,8 @@
 //! Tests that data directories move between this version, each release and Apache, under load. No write may be lost,
 //! and no server may report damage, refuse a leader, or need manual intervention.
 
+mod formats;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
