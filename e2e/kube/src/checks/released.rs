@@ -1,23 +1,32 @@
 //! Upgrades a released operator to this one, and then its servers, while a client of each ensemble holds a lock and
 //! writes.
 
+pub(super) mod rollback;
+
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::progress::PollResult;
 use quorate_testkit::released::{self, Release};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::backups::{delete, on_volume, with_volume};
+use super::backups::{begin, delete, on_volume, with_volume};
+use super::faults::check_writes;
 use super::lock_holder::with_lock;
+use super::tenants::{Neighbours, upgrade_tenants_from};
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, published, reset_ensemble};
 use crate::images::{self, Images};
 use crate::install::{CHART, again, remove, values, wait_for_old_operators};
-use crate::zke::{Zke, role};
-use crate::{OPERATOR_NAMESPACE, repository_file};
+use crate::zke::{Zke, is_ready, role};
+use crate::{CLIENT_PORT, OPERATOR_NAMESPACE, connect, repository_file};
 
 /// An image that no node has, and that is never pulled.
 const BROKEN_IMAGE: &str = "quorate.dev/absent:1";
+
+/// The first release that has tenants.
+const FIRST_WITH_TENANTS: &str = "ab81d403";
 
 /// The images of the release to upgrade from, and of the current checkout.
 pub(super) struct Versions {
@@ -76,9 +85,21 @@ pub(super) fn operator_is_upgraded(context: &CheckContext<'_>) -> Result<String>
 }
 
 pub(super) fn earlier_operators_are_upgraded(context: &CheckContext<'_>) -> Result<String> {
-    let releases = released::all()?;
+    with_all_but_last(&released::all()?, |release| upgrade_from(context, release))
+}
+
+pub(super) fn earlier_tenants_keep_working(context: &CheckContext<'_>) -> Result<String> {
+    let releases = released::since(FIRST_WITH_TENANTS)?;
+    with_all_but_last(&releases, |release| upgrade_tenants_from(context, release))
+}
+
+/// Runs `check` with each of `releases` except the last, which the short checks cover, and joins the summaries.
+fn with_all_but_last(
+    releases: &[Release],
+    check: impl Fn(&Release) -> Result<String>,
+) -> Result<String> {
     let (_, earlier) = releases.split_last().context("no release")?;
-    let summaries = earlier.iter().map(|release| upgrade_from(context, release));
+    let summaries = earlier.iter().map(check);
     Ok(summaries.collect::<Result<Vec<_>>>()?.join("; "))
 }
 
@@ -105,7 +126,7 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
                     zke.patch(&json!({ "voters": { "replaceUnavailableAfter": after } }))?;
                     zke.wait_ready(context.progress, READY_LIMIT)?;
                     published::wait_serving(each)?;
-                    // The released CRD prunes the connect string from the status.
+                    // The CRDs before 0.3.0 prune the connect string from the status.
                     if crd {
                         published::ensure_consistent(each)?;
                     }
@@ -117,7 +138,7 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
                     );
                 }
             }
-            // The released operator made the StatefulSet the owner of these claims. Deleting it must no longer delete the data.
+            // Early operators made the StatefulSet the owner of these claims. Deleting the StatefulSet must not delete the data.
             minimal.replacing("pods", || minimal.delete_all("statefulsets", &[]))?;
             minimal.wait_healthy(3)?;
             install(json!({ "serverImage": image_value(BROKEN_IMAGE)? }))?;
@@ -241,6 +262,37 @@ fn state(zke: &Zke<'_>) -> Result<Value> {
     let templates: Vec<_> = templates.collect();
     ensure!(!templates.is_empty(), "{} has no StatefulSet", zke.name);
     Ok(json!({ "spec": spec, "templates": templates, "pods": zke.instances()? }))
+}
+
+/// Waits until the ensemble has exactly `count` pods, which are all ready and run `image`.
+pub(super) fn wait_image(context: &CheckContext<'_>, image: &str, count: usize) -> Result<()> {
+    let has_image = |pod: &Value| {
+        pod.pointer("/spec/containers/0/image") == Some(&json!(image)) && is_ready(pod)
+    };
+    context.wait_objects("pods", |pods| {
+        pods.len() == count && pods.iter().all(has_image)
+    })
+}
+
+/// Restores the backup in `folder` to a new ensemble, and checks that it has the `tenants` and the `acknowledged` writes.
+pub(super) fn check_restore(
+    context: &CheckContext<'_>,
+    folder: &str,
+    tenants: &Neighbours,
+    acknowledged: &BTreeMap<String, Vec<u8>>,
+) -> Result<()> {
+    let restored = context.named("restored").zke;
+    begin(&restored, 1, &on_volume(folder))?;
+    restored.wait_ready(context.progress, READY_LIMIT * 2)?;
+    let pods = restored.pods()?;
+    let pod = pods.first().context("no restored server")?;
+    let open = || connect::client(connect::pod(pod, CLIENT_PORT)?);
+    tenants
+        .check_confined(open)
+        .context("in the restored backup")?;
+    let mut client = open()?;
+    check_writes(&mut client, acknowledged).context("in the restored backup")?;
+    Ok(client.close()?)
 }
 
 /// The chart's value for an image reference.

@@ -13,17 +13,15 @@ use super::diagnostics::explain;
 use super::site::{ENSEMBLE, Site, check_serves_with, ids_of};
 use super::standby::start_clients;
 use super::workload::Workload;
-use super::{STAGE_LIMIT, eventually, on_host};
-use crate::checks::faults::check_writes;
+use super::{eventually, on_host};
 use crate::checks::lock_holder::with_lock_as;
 use crate::checks::plugin::plugin;
-use crate::checks::released::{Versions, with_release};
+use crate::checks::released::{Versions, check_restore, wait_image, with_release};
 use crate::checks::tenants::Neighbours;
 use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, backups};
-use crate::zke::Zke;
-use crate::{connect, install};
+use crate::install;
 
 /// The Secret with a site's certificate.
 const CERTIFICATE: &str = "site-certificate";
@@ -150,7 +148,8 @@ impl<'a> Sites<'a> {
     fn check(&self, step: &str, images: [&str; 2]) -> Result<()> {
         let check = || {
             for (site, image) in [self.primary, self.standby].into_iter().zip(images) {
-                wait_image(site, image)?;
+                // The backup has a pod of its own.
+                wait_image(&site.context(), image, site.ids.len() + 1)?;
                 site.wait_ready()?;
             }
             self.tenants.wait_reconciled(&self.primary.context())?;
@@ -194,34 +193,9 @@ impl<'a> Sites<'a> {
         let (site, context) = (self.primary, self.primary.context());
         let acknowledged = self.clients.writer(site.address)?.acknowledged_so_far();
         back_up(site)?;
-        let restored = Zke {
-            name: "restored",
-            ..context.zke.clone()
-        };
-        backups::begin(&restored, 1, &backups::on_volume(FOLDER))?;
-        restored.wait_ready(context.progress, STAGE_LIMIT)?;
-        let pods = restored.pods()?;
-        let pod = pods.first().context("no restored server")?;
-        let open = || connect::client(connect::pod(pod, crate::CLIENT_PORT)?);
-        self.tenants
-            .check_confined(open)
-            .context("in the restored backup")?;
-        let mut client = open()?;
-        check_writes(&mut client, &acknowledged).context("in the restored backup")?;
-        client.close()?;
+        check_restore(&context, FOLDER, &self.tenants, &acknowledged)?;
         Ok(acknowledged.len())
     }
-}
-
-/// Waits until the site's voters and its backup server are ready with `image`.
-fn wait_image(site: &Site<'_>, image: &str) -> Result<()> {
-    let has_image = |pod: &Value| {
-        pod.pointer("/spec/containers/0/image") == Some(&json!(image))
-            && crate::zke::is_true(pod, "Ready")
-    };
-    site.context().wait_objects("pods", |pods| {
-        pods.len() == site.ids.len() + 1 && pods.iter().all(has_image)
-    })
 }
 
 /// Waits until the site's backup has all writes so far.

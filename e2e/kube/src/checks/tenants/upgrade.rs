@@ -1,8 +1,8 @@
-//! Upgrades the operator and the servers under two tenants of the last release, while their applications hold locks.
+//! Upgrades the operator and the servers under two tenants of a release, while their applications hold locks.
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::Client;
-use quorate_testkit::released;
+use quorate_testkit::released::{self, Release};
 use serde_json::json;
 
 use super::tenant::{Binding, Tenant};
@@ -13,7 +13,14 @@ use crate::checks::{CheckContext, manifest};
 pub(in crate::checks) fn released_tenants_keep_working(
     context: &CheckContext<'_>,
 ) -> Result<String> {
-    with_release(context, &released::latest()?, |versions| {
+    upgrade_tenants_from(context, &released::latest()?)
+}
+
+pub(in crate::checks) fn upgrade_tenants_from(
+    context: &CheckContext<'_>,
+    release: &Release,
+) -> Result<String> {
+    with_release(context, release, |versions| {
         context.in_namespace("upgraded", |owner| upgrade(owner, versions))
     })
 }
@@ -31,8 +38,8 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         tenant.apply(json!({"root": root, "login": {"type": kind}}))?;
         tenant.client()?.create_private(&format!("{root}/data"))?;
     }
-    // Keep the old Secret to simulate an application in the middle of a password rotation. Only the servers still know that
-    // password.
+    // Keep the old Secret to simulate an application in the middle of a password rotation. Under release 0.2.0, only
+    // the servers still know that password.
     let previous = digest.secret()?;
     digest.patch(&json!({"login": {"passwordGeneration": 1}}))?;
     let published = [digest.secret()?, sasl.secret()?];
