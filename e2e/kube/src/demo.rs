@@ -115,7 +115,7 @@ fn uninstall(progress: &Progress, kubectl: &Kubectl, inventory: &Inventory) -> R
         ensembles.join(", ")
     );
     if inventory.owns_crd() {
-        // The operator must still run, because tenants have its finalizer.
+        // Delete the tenant CRD before the operator, which must still run to remove the finalizers of the tenants.
         kubectl.run(&["delete", "crd", TENANT_CRD, "--ignore-not-found"])?;
     }
     install::remove(kubectl)?;

@@ -22,7 +22,7 @@ pub(super) struct Images {
 
 /// Builds the server and operator images, and loads them onto the nodes unless they are already present.
 pub(super) fn load(progress: &Progress, layout: &Layout) -> Result<Images> {
-    // The ensemble chart's test runs the server under its default name.
+    // Also load the server image under its default name, which the `helm test` pod of the ensemble chart uses.
     let default = concat!("quorate.dev/quorate:", env!("CARGO_PKG_VERSION"));
     load_as(progress, layout, &binary("QUORATE_BIN")?, default)?;
     let one = |variable, name| load_one(progress, layout, &binary(variable)?, name);

@@ -22,8 +22,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// Helm flags that wait until the release's resources are ready.
 const WAIT: [&str; 3] = ["--wait", "--timeout", "3m"];
 
-/// Gives the operator the same CPU weight as servers without a request. The nodes share one machine, and the checks
-/// saturate it. With the chart's request, a busy operator would get ten times the CPU time of all servers on its node.
+/// A Helm value that lowers the operator's CPU request to the weight of servers without a request. The nodes share one saturated
+/// machine, where the chart's default would give a busy operator ten times the CPU time of all servers on its node.
 const MINIMUM_CPU_REQUEST: &str = "resources.requests.cpu=1m";
 
 /// Installs or upgrades the operator, waits until it is available, and runs `helm test`.

@@ -43,7 +43,7 @@ impl LockClients {
         Self::start_on(&[service])
     }
 
-    /// Starts clients that have all `servers` in their connect string. The first one must serve now.
+    /// Starts clients that have all `servers` in their connect string. The first server must already accept sessions.
     pub(super) fn start_on(servers: &[SocketAddr]) -> Result<Self> {
         let mut client = connect::client(*servers.first().context("no server")?)?;
         match client.create(PATH, b"", flags::PERSISTENT) {

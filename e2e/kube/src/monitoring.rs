@@ -15,7 +15,7 @@ use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::{clients, debian};
 use serde::Deserialize;
 
-/// Helm rendering of the chart.
+/// Renders and lints the operator's chart with Helm.
 pub mod chart;
 /// The Grafana dashboards and their queries.
 pub mod dashboards;

@@ -30,7 +30,7 @@ pub(super) enum Origin {
     /// An operator-managed ensemble with dynamic membership, settings in a ConfigMap, ordered pod startup, and DNS
     /// records for ready pods only.
     Pravega,
-    /// Static membership, with TLS for both peers and clients.
+    /// The layout of Stackable's operator: static membership, with TLS for both peers and clients.
     Stackable,
 }
 
@@ -103,8 +103,8 @@ impl Origin {
         ]
     }
 
-    /// Returns the layout's NetworkPolicy or ConfigMap, if any, which a migration reads in addition to the StatefulSet and
-    /// Services.
+    /// Returns the NetworkPolicy or ConfigMap that the imitated chart or operator creates, if any. A migration reads it in addition
+    /// to the StatefulSet and Services.
     fn other_objects(self) -> Option<Value> {
         let own = json!({"matchLabels": {"app": self.set()}});
         match self {

@@ -98,7 +98,8 @@ impl Inventory {
             .collect())
     }
 
-    /// Describes the CRD and the namespaces that `is_used` selects, unless the harness created them.
+    /// Names the objects that the harness would use but did not create: the ensemble CRD, and the namespaces for which `is_used` is
+    /// true.
     fn conflicts(&self, is_used: impl Fn(&str) -> bool) -> Vec<String> {
         let names = self.namespaces.iter().map(|namespace| &namespace.name);
         let foreign = names.filter(|name| is_used(name) && !self.owns_namespace(name));

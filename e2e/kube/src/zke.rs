@@ -37,7 +37,8 @@ impl Zke<'_> {
             .map(drop)
     }
 
-    /// Requests a rolling restart. Only a new value of the annotation causes one, and checks share an ensemble.
+    /// Requests a rolling restart by setting the `restartedAt` annotation to the current time. The value must differ from any that
+    /// an earlier check has set on this ensemble.
     pub(super) fn restart(&self) -> Result<()> {
         let annotation = format!("quorate.dev/restartedAt={}", now_ms());
         self.run(&["annotate", "--overwrite", "zke", self.name, &annotation])

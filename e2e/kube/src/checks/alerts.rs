@@ -4,7 +4,7 @@
 //! The checks state durations as the shipped rules have them. Without `--soak`, a [`TimeScale`] shortens both the rules
 //! and the waits.
 
-/// The alerts for an ensemble that a client fills.
+/// The alert for an ensemble whose data is about to exceed its disk or memory capacity.
 pub(super) mod capacity;
 /// The alert for an expiring certificate.
 pub(super) mod certificate;
@@ -157,7 +157,8 @@ impl<'a> AlertMonitor<'a> {
         }
     }
 
-    /// Waits until the alert fires, which is due `wait` after `from`. Returns the time since `from`.
+    /// Waits until the `expected` alert fires, which should take about `wait` from the start of the fault at `from`. Returns the
+    /// time since `from`.
     fn fires(&self, expected: &ExpectedAlert, from: Instant, wait: Duration) -> Result<Duration> {
         self.until(expected, from, wait, true)
     }

@@ -13,7 +13,8 @@ use super::validation::set;
 use super::{CheckContext, READY_LIMIT, manifest, reset_ensemble};
 use crate::zke::{Zke, condition, pod_name, uid, uids};
 
-/// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
+/// Timeout for the status conditions to report a broken pod. It includes the time for a rollout to replace a pod, and for the new
+/// pod to fail.
 const REPORTED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Timeout for a healthy pod to terminate and be replaced.
@@ -80,8 +81,8 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
     Ok(reported.join("\n      "))
 }
 
-/// Waits for a pod whose UID is not in `before`, and returns the time. Reporting delays are measured from then, because the
-/// operator first waits until a restart is safe.
+/// Waits for a pod whose UID is not in `before`, and returns the time at which it appeared. Checks time the failure report from
+/// then, to exclude the operator's wait for a safe moment to restart the pod.
 fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
     wait_for("a new pod", REPORTED_LIMIT, || {
         let pods = context.zke.pods().map_err(|error| error.to_string())?;

@@ -106,7 +106,8 @@ impl CheckContext<'_> {
     }
 }
 
-/// Returns `outcome`, unless the clean-up that followed it has failed. Neither error hides the other.
+/// Returns `outcome` if the `cleanup` after it succeeded, and otherwise the cleanup's error. If both failed, the error includes
+/// both.
 pub(super) fn with_cleanup<T, U>(outcome: Result<T>, cleanup: Result<U>) -> Result<T> {
     match (outcome, cleanup) {
         (outcome, Ok(_)) => outcome,

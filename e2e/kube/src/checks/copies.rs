@@ -1,5 +1,5 @@
-//! Restores an ensemble's objects as Velero does: into their own namespace, where the operator must adopt them, and
-//! into another one, where they must stay stopped until a user turns them into a clone.
+//! Restores an ensemble's Kubernetes objects as Velero does. In the original namespace, the operator must adopt them. In another
+//! namespace, the servers must stay stopped until a user annotates the copy as a clone, an independent ensemble.
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::cluster::foreign_kubeconfig;
@@ -17,7 +17,8 @@ use crate::zke::{Zke, pod_name, uid};
 /// The kinds that the `ZkEnsemble` owns.
 const OWNED: &str = "secrets,configmaps,services,poddisruptionbudgets,statefulsets";
 
-/// Recreates all objects over the kept volumes. The ensemble keeps its identity, CA and sessions, and follows its spec.
+/// Deletes and restores all of an ensemble's objects except its volumes. The ensemble must keep its id, CA and sessions, and later
+/// spec changes must still apply.
 pub(super) fn namespace_is_restored(context: &CheckContext<'_>) -> Result<String> {
     context.in_namespace("restored", |context| {
         let zke = &context.zke;
@@ -82,7 +83,8 @@ pub(super) fn copy_becomes_a_clone(context: &CheckContext<'_>) -> Result<String>
 fn clone(original: &CheckContext<'_>, copy: &CheckContext<'_>) -> Result<()> {
     let (from, to) = (&original.zke, &copy.zke);
     restore(to, &from.objects(OWNED)?)?;
-    // The copy has no `ZkEnsemble` yet, so its servers must refuse to start without help from the operator.
+    // Only the StatefulSet and its related objects are restored so far, so no operator guards the copy. Its servers must detect by
+    // themselves that they are copies, and exit.
     let exit = "/status/containerStatuses/0/lastState/terminated";
     copy.wait_objects("pods", |pods| {
         pods.iter().filter_map(|pod| pod.pointer(exit)).count() == 3

@@ -130,8 +130,8 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
         words.extend(claims.iter().map(String::as_str));
         zke.kubectl.run(&words)
     };
-    // Servers take seconds to stop. A finalizer holds the claims until then, so that no new pod can synchronize from an old
-    // server.
+    // Block the deletion of the claims with a finalizer until all old servers have stopped. Otherwise a pod could restart with an
+    // empty volume and synchronize from a server that is still shutting down.
     patch_claims("finalizers")?;
     delete("pvc", &claims)?;
     let pods = zke.pods()?;

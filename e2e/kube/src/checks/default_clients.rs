@@ -58,8 +58,8 @@ pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Res
             context.wait_healthy(3)
         })?;
 
-        // A listener has a single address and is not guaranteed to survive a node failure, so test it only with a rolling
-        // restart.
+        // Next, test an additional client Service from `spec.listeners`. Its single address need not survive a node failure, so it
+        // gets only a rolling restart. First wait until the previous clients' locks are released.
         context.progress.wait("the end of the locks", super::READY_LIMIT, || {
             IdleHolders::poll_released(context.service()?)
         })?;
@@ -70,13 +70,13 @@ pub(super) fn curator_with_tls_and_a_listener(context: &CheckContext<'_>) -> Res
         let ((), listening) = holders.during(|_| restart())?;
         Ok(format!("{with_tls} clients with TLS and {listening} of a listener kept their locks"))
     })?;
-    // The node's outage has also hit the shared ensemble.
+    // The failed node also ran a pod of the ensemble that all checks share, so wait until that ensemble has recovered.
     context.wait_healthy(3)?;
     Ok(summary)
 }
 
-/// Puts the clients' node into one zone with each other node in turn, and then fails that other node. Connections must stay in
-/// the zone, and no lock may be lost.
+/// For each other node in turn, labels that node and the clients' node as one zone, and then fails the other node. Connections must
+/// stay in that zone, and no lock may be lost.
 pub(super) fn zone_of_two_nodes_keeps_its_clients(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let (zones, nodes) = (zones(context)?, context.layout.nodes());
@@ -136,7 +136,7 @@ fn count_local_connections(context: &CheckContext<'_>, nodes: &[&str]) -> Result
     let (object, pods) = (context.zke.get()?, context.zke.pods()?);
     let members = object.pointer("/status/members").and_then(Value::as_array);
     let remote = pods.iter().filter(|pod| !nodes.contains(&node_name(pod)));
-    // Only voters can run outside the zone.
+    // Observers are pinned to the zone, so the pods outside it are voters, whose server ids are in `status.members`.
     let remote_ids: Vec<Option<i64>> = (remote.map(pod_name))
         .map(|pod| {
             let member = members?

@@ -33,8 +33,8 @@ const IMAGES: &str = "images.yaml";
 /// The ensemble name used in the documentation.
 const ENSEMBLE: &str = "orders";
 
-/// Pages that run after all others, in this order. Their commands start changes without waiting for the end, which
-/// would disturb a leadership transfer on another page.
+/// Documentation pages whose commands run last, in this order. They start changes to the ensemble without waiting for completion,
+/// which would disturb the leadership transfer that another page performs.
 const LAST_PAGES: [&str; 4] = [
     "kubernetes/change.md",
     "operate/sizing.md",

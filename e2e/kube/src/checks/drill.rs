@@ -12,8 +12,8 @@ use super::plugin::plugin;
 /// Timeout for the deleted pod of a drill to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs a recovery drill from the ensemble's default source, and returns a summary with the recovery time. The drill must pass,
-/// recover at least up to each of the `zxids`, and delete its pod.
+/// Runs `kubectl quorate drill`, a trial restore of the backup or of a standby site's volume, and returns a summary with the
+/// recovery time. The drill must pass, recover at least up to each of the `zxids`, and delete its pod.
 pub(super) fn run_drill(
     context: &CheckContext<'_>,
     ensemble: &str,

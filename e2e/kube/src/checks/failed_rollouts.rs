@@ -13,7 +13,8 @@ use super::validation::set;
 use super::{CheckContext, manifest, reset_ensemble};
 use crate::zke::{condition, pod_name, uid};
 
-/// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
+/// Timeout for the status conditions to report a broken spec. It includes the time for the rollout to replace its first pod, and
+/// for the new pod to fail.
 const REPORTED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Time for which the rollout must stay halted: several reconciles.

@@ -65,8 +65,8 @@ impl FailpointExits {
                 let words = words.and_then(Value::as_str).unwrap_or_default();
                 let site = words.lines().find_map(site);
                 if let (Some(site), Some(uid), Some(restarts)) = (site, uid, restarts) {
-                    // Key each exit by the restart count that follows it, so that an exit is not counted again once it moves to
-                    // `lastState`.
+                    // An exit appears first in `state`, and after the restart in `lastState`. Key it by the restart count after
+                    // that restart, so that it is counted only once.
                     let start = restarts + u64::from(state == "/state/terminated");
                     self.0.insert((uid.to_owned(), start), site);
                 }

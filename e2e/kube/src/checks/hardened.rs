@@ -54,7 +54,8 @@ fn with_example(
     Ok(said)
 }
 
-/// Enables peer TLS under load. No session or write may be lost in the phases `Accept`, `Prefer` and `Require`.
+/// Enables peer TLS under load. The operator must roll it out in the phases `Accept`, `Prefer` and `Require`, and no session or
+/// write may be lost.
 pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String> {
     with_example(context, ("/spec/tls", json!({})), |context, example| {
         let zke = &context.zke;

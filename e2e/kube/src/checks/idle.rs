@@ -110,7 +110,8 @@ pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// Fails a node until the ensemble reports `Ready=False`. Returns the time from the failure until a server on another node leads.
+/// Fails the leader's or a follower's node, and keeps it down until the ensemble reports `Ready=False`. Returns the time from the
+/// failure until a server on another node leads.
 fn lose(context: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     let node = victim(context, of_leader)?;
     let pods = context.zke.pods()?;

@@ -28,7 +28,7 @@ use crate::load::Load;
 use crate::small_disk::volume_of;
 use crate::zke::{condition, node_name, pod_name, text_at, uids};
 
-/// The duration of an fsync on the slow disk. The server would leave the ensemble at five seconds.
+/// The duration of an fsync on the slow disk. It is below five seconds, after which a server treats its disk as stalled.
 const FSYNC: Duration = Duration::from_secs(2);
 
 /// The longest pause of writes that a change may cause.
@@ -42,7 +42,7 @@ const WRITERS: usize = 2;
 const FULL_CONNECTIONS: usize = 8;
 const FULL_DEPTH: usize = 30;
 
-/// The names of the three voters' pods. A scale-down removes `healthy` first.
+/// The pod names of the lagging follower, the leader and the other follower. A scale-down would remove `healthy` first.
 struct Voters {
     slow: String,
     leader: String,
@@ -100,8 +100,8 @@ fn start(context: &CheckContext<'_>) -> Result<Voters> {
     })
 }
 
-/// Requests a drain, a scale-down, a StorageClass change and a rolling restart while a voter lags. The first three must wait, and
-/// the restart must begin with the lagging voter. The guard that `slow_down` returns is held until then.
+/// Makes a voter lag with `slow_down`, and then requests a drain, a scale-down, a StorageClass change and a rolling restart. The
+/// first three must not stop a healthy voter, and the restart must begin with the lagging voter.
 fn changes_wait<T>(
     context: &CheckContext<'_>,
     voters: &Voters,
@@ -174,7 +174,7 @@ fn pod(context: &CheckContext<'_>, name: &str) -> Result<Value> {
         .get(context.zke.namespace, &["pod", name])
 }
 
-/// Checks that only the node of the lagging voter could be drained.
+/// Checks with dry-run drains that the lagging voter can be evicted, and that the disruption budget protects the other two.
 fn check_evictions(context: &CheckContext<'_>, voters: &Voters) -> Result<()> {
     let is_closed = |budgets: &[Value]| {
         let status = |budget: &Value| budget.pointer("/status/disruptionsAllowed").cloned();
@@ -226,7 +226,8 @@ fn finish(context: &CheckContext<'_>, figures: &str) -> Result<String> {
     Ok(format!("{figures}, digest {}", equal_digests(context)?))
 }
 
-/// Times a restart, a drain, a class change and a scale-down while clients write as fast as they can.
+/// Checks that a restart, a drain, a StorageClass change and a scale-down complete while clients write as fast as they can. Reports
+/// the duration of each.
 pub(super) fn full_load_is_no_lag(context: &CheckContext<'_>) -> Result<String> {
     context.in_namespace("load", |context| {
         let (zke, voters) = (&context.zke, start(context)?);

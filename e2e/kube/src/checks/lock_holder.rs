@@ -49,7 +49,7 @@ impl LockHolder<'_> {
     }
 }
 
-/// Runs `work` while a client of `zke` holds a lock and writes. Returns the client's measurements.
+/// Runs `work` while a client of the ensemble `zke` holds a lock and writes. Returns a summary of the client's writes.
 pub(super) fn with_lock(
     zke: &Zke<'_>,
     work: impl FnOnce(&LockHolder<'_>) -> Result<()>,

@@ -65,7 +65,8 @@ pub(super) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
     )
 }
 
-/// Migrates while the old leader's pod is temporarily unschedulable in the middle of the switch.
+/// Migrates an Apache ensemble whose leader is killed during the migration, and whose leader's pod then stays unschedulable for a
+/// while.
 pub(super) fn slow_old_leader(context: &CheckContext<'_>) -> Result<String> {
     run(
         context,
@@ -277,8 +278,8 @@ fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
     })
 }
 
-/// Creates the `ZkEnsemble` from the migration plan. Checks that it follows the old ensemble without changing the old
-/// StatefulSet.
+/// Creates the `ZkEnsemble` that `kubectl quorate migrate plan` prints. Checks that its servers replicate the old ensemble as
+/// non-voters, and that the old StatefulSet is unchanged.
 fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
     let Zke {
         kubectl,
@@ -325,8 +326,8 @@ fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authori
     Ok(())
 }
 
-/// Creates the `ZkEnsemble` with a certificate from the old CA. Checks that the migration's blockers list the names that the
-/// certificate lacks, and then adds those names.
+/// Creates the `ZkEnsemble` with an incomplete certificate from the old ensemble's CA. The migration must refuse to start and list
+/// the missing host names, which this function then adds.
 fn follow_with_tls(
     context: &CheckContext<'_>,
     origin: Origin,
@@ -426,8 +427,8 @@ fn switch(
     stays_stopped(context, origin)?;
     kubernetes_keeps_the_endpoints(context, origin, "orders-voter-")?;
     if (origin, scenario) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
-        // With server 2 as the leader, the rollback cannot move the leader's vote last. One old and one new server must then form
-        // a quorum under a new leader.
+        // A rollback normally replaces the leader last. Making server 2 the leader forces an election in the middle of the
+        // rollback, in which one old and one new server must form a quorum.
         plugin(context, &["transfer", context.zke.name, "--to", "2"])?;
     }
     go(&["--back"])?;
@@ -440,8 +441,8 @@ fn switch(
     go(&[])
 }
 
-/// Waits until the old client Service has three endpoints, all for pods whose names start with `prefix`. Only endpoints managed
-/// by Kubernetes, not by the operator, name their pod.
+/// Waits until Kubernetes, not the operator, manages three endpoints of the old client Service, all for pods whose names start with
+/// `prefix`. Only endpoints that Kubernetes manages have a `targetRef` to their pod.
 fn kubernetes_keeps_the_endpoints(
     context: &CheckContext<'_>,
     origin: Origin,
@@ -486,7 +487,7 @@ fn old_pods_are_refused(context: &CheckContext<'_>, origin: Origin) -> Result<()
             "spec": {"containers": [{"name": "zookeeper", "image": old.pointer("/spec/template/spec/containers/0/image")}]},
         }))
     };
-    // Include one ordinal beyond the old replicas, because additional old pods could form a quorum of their own.
+    // Also try the pod that a scale-up of the old StatefulSet would add, because such pods could form a quorum of their own.
     for ordinal in 0..=SERVERS {
         let answer = create(format!("{}-{ordinal}", origin.set()))
             .unwrap_or_else(|error| format!("{error:#}"));
@@ -524,8 +525,8 @@ fn stays_stopped(context: &CheckContext<'_>, origin: Origin) -> Result<()> {
         })
 }
 
-/// Finishes the migration. The old StatefulSet must stay scaled down when its simulated owner recreates it, the printed cleanup
-/// commands must remove it, and writes through the old Service must continue.
+/// Runs `kubectl quorate migrate --finish`. The old StatefulSet must stay scaled down even if its chart or operator recreates it,
+/// the printed cleanup commands must remove it, and writes through the old Service must continue.
 fn finish(
     context: &CheckContext<'_>,
     origin: Origin,

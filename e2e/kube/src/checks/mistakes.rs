@@ -1,5 +1,5 @@
-//! Deletes each kind of object that the operator owns or reads, while a client holds a lock and writes. The ensemble
-//! must become healthy again, and may lose a volume only for the event that its retention policy names.
+//! Deletes each kind of object that the operator owns or reads, while a client holds a lock and writes. The ensemble must become
+//! healthy again. A scale-down or the ensemble's deletion may delete volumes only if the retention policy is `Delete`.
 
 use std::collections::BTreeSet;
 
@@ -239,7 +239,8 @@ fn delete_the_pods(context: &CheckContext<'_>, holder: &LockHolder<'_>) -> Resul
     )
 }
 
-/// Deletes the claims of all voters, and saves the data with the rolling restart that the status advises.
+/// Deletes the claims of all voters, which Kubernetes keeps while their pods run. A rolling restart must then replace the claims
+/// one at a time, so that the data survives.
 fn delete_the_claims(context: &CheckContext<'_>) -> Result<()> {
     let zke = &context.zke;
     let before = voter_claims(&zke.objects("pvc")?);

@@ -15,7 +15,8 @@ use crate::zke::uids;
 /// Timeout for the NetworkPolicy to be created or deleted.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Enables and disables `spec.networkPolicy`. Checks the generated NetworkPolicy, and that no pod restarts.
+/// Enables and disables `spec.networkPolicy`. The generated NetworkPolicy must admit the expected sources on each port, and no pod
+/// may restart.
 pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let before = uids(&context.zke.pods()?);

@@ -172,7 +172,8 @@ fn on(pod: &Value, node: &str) -> bool {
     pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
 }
 
-/// Checks that each server's status page shows the correct zone for the members that it lists, and that the leader's lists all.
+/// Checks that each server's status page shows the correct zone for every member that it lists, and that the leader's page lists
+/// all members.
 fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let pods = context.zke.pods()?;
     let mut wanted = BTreeMap::new();

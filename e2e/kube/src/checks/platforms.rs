@@ -80,7 +80,7 @@ fn with_policies<T>(context: &CheckContext<'_>, work: impl FnOnce() -> Result<T>
     } = context.zke;
     kubectl.apply(namespace, &policies(&[namespace, OPERATOR_NAMESPACE]))?;
     let probe = |ids: Value| {
-        // The namespace enforces the restricted Pod Security Standard.
+        // The probe pod needs this security context, because the namespace enforces the restricted Pod Security Standard.
         let restricted = json!({
             "allowPrivilegeEscalation": false,
             "capabilities": {"drop": ["ALL"]},
@@ -134,7 +134,8 @@ pub(super) fn ids_are_assigned(context: &CheckContext<'_>) -> Result<String> {
     Ok(said)
 }
 
-/// `examples/platform.yaml` is refused by default, and runs once the chart allows its fields.
+/// Checks that the operator refuses the pod customizations in `examples/platform.yaml` by default, and runs them once its Helm
+/// values allow those fields.
 pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: "orders",

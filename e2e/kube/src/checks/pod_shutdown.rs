@@ -18,7 +18,8 @@ const INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout of a connection attempt. It allows for one retransmitted SYN.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// Deletes each voter's pod in turn, while all addresses of the connect string get new connections.
+/// Deletes each voter's pod in turn while repeatedly connecting to all addresses of the connect string. An attempt may be refused,
+/// but must not hang.
 pub(super) fn connections_do_not_hang(context: &CheckContext<'_>) -> Result<String> {
     let zke = &context.zke;
     let addresses = published::addresses(zke)?;

@@ -13,7 +13,8 @@ use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::zke::{Zke, node_name, pod_name, role, text_at};
 
-/// Number of connect-string Services among which the nodes are divided. A fourth Service combines all but the first.
+/// Number of Services in the connect string among which the operator divides the nodes that run servers. An additional, fourth
+/// Service routes to the servers of all of these Services except the first.
 pub(super) const ADDRESSES: usize = 3;
 
 /// A ready endpoint of one of the connect string's Services.
@@ -26,7 +27,7 @@ pub(super) struct Endpoint {
     pub(super) hinted_zone: String,
 }
 
-/// Reads the connect string from the ConfigMap, which also exists under a CRD that lacks the status field.
+/// Reads the connect string from the ensemble's ConfigMap, because an older CRD may lack `status.connectString`.
 fn connect_string(zke: &Zke<'_>) -> Result<String> {
     let name = format!("{}-connect", zke.name);
     let map = zke.kubectl.get(zke.namespace, &["configmap", &name])?;
@@ -140,7 +141,8 @@ pub(super) fn wait_endpoints(
     })
 }
 
-/// Waits until the operator has assigned each node's servers to an address, and checks that those addresses serve.
+/// Waits until the operator has put each node's servers behind a Service of the connect string, and checks that those Services
+/// accept clients.
 pub(super) fn wait_serving(context: &CheckContext<'_>) -> Result<()> {
     let zke = &context.zke;
     let used = context
@@ -156,8 +158,8 @@ pub(super) fn wait_serving(context: &CheckContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the connect-string Services in use, once each node is assigned to one and the nodes are spread over as many as
-/// possible. If all servers run on one node, they must be behind all Services instead.
+/// Returns the connect string's Services that have endpoints, once each node's servers are behind one of the first three, and as
+/// many of those as possible are used. If all servers run on one node, they must be behind all Services instead.
 fn assigned_services(pods: &[Value], endpoints: &[Endpoint]) -> PollResult<BTreeSet<String>> {
     let servers = pods.iter().filter(|pod| role(pod) != Some("backup"));
     let mut by_node = BTreeMap::<&str, BTreeSet<String>>::new();

@@ -34,7 +34,7 @@ struct Case {
     says: [&'static str; 2],
 }
 
-/// Provokes each rejection in turn, and checks that `Degraded` reports it and then clears.
+/// Applies specs whose objects or pods are rejected, one at a time. `Degraded` must report each rejection, and clear afterwards.
 pub(super) fn refused_objects_are_reported(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
     let zone = zones.keys().next().context("the nodes have no zone")?;
@@ -80,7 +80,7 @@ pub(super) fn two_quotas(context: &CheckContext<'_>) -> Result<String> {
         zke.run(&["create", "quota", "count", "--hard=pods=3"])?;
         zke.run(&["create", "quota", "memory", "--hard=limits.memory=2Gi"])?;
         zke.run(&["wait", "quota", "--all", "--for=jsonpath={.status.used}"])?;
-        // The quota has room for two of the larger pods.
+        // The memory quota has room for only two of the three pods with the larger limit, so the rollout must stall.
         let before = uids(&zke.pods()?);
         zke.kubectl.apply(zke.namespace, &with_limit("768Mi")?)?;
         let message = context.wait_condition("Degraded", "QuotaExceeded")?;

@@ -114,7 +114,7 @@ impl Run {
         let result = wait_nodes_recovered(&context).and_then(|()| run(&context));
         let seconds = began.elapsed().as_secs_f32();
         let failure = result.as_ref().err().map(|error| format!("{error:#}"));
-        // libtest-mimic prints errors only at the end, which can be hours later.
+        // Print the result now, because libtest-mimic prints errors only at the end of the run, which can be hours later.
         let summary = result
             .as_ref()
             .ok()

@@ -75,8 +75,8 @@ pub(super) fn request_voters(context: &CheckContext<'_>, voters: u8) -> Result<(
     Ok(())
 }
 
-/// Sets the number of voters, and waits until they are the members and no other pod exists. The ensemble is ready while
-/// the pods of removed voters still terminate.
+/// Scales to `voters` voters, and checks that every server's config lists exactly those. Also waits for the pods of removed voters
+/// to disappear, because the ensemble reports `Ready` before they do.
 pub(super) fn scale(context: &CheckContext<'_>, voters: u8, limit: Duration) -> Result<()> {
     request_voters(context, voters)?;
     context

@@ -25,11 +25,11 @@ use crate::zke::{node_name, pod_name, role};
 /// Three voters, and an observer in each zone.
 const PODS: usize = 6;
 
-/// Ninety clients of three libraries hold locks through a restart, a dead node, drains and scaling.
+/// Checks that ninety clients of three libraries keep their locks through a rolling restart, a node failure, drains and scaling.
 pub(super) fn published_address_keeps_locks(context: &CheckContext<'_>) -> Result<String> {
     ensure_own_cluster(context)?;
     let zones = zones(context)?;
-    // A drain selects pods in all namespaces, so this ensemble needs a name of its own.
+    // This check's drains select pods by ensemble name in all namespaces, so the name must differ from the shared ensemble's.
     let summary = context
         .named("orders")
         .in_namespace("sessions", |context| {
@@ -51,12 +51,13 @@ pub(super) fn published_address_keeps_locks(context: &CheckContext<'_>) -> Resul
             let (stages, count) = holders.during(|holders| run_stages(context, &zones, holders))?;
             Ok(format!("{count} clients kept their locks\n      {stages}"))
         })?;
-    // The node's outage has also hit the shared ensemble.
+    // The failed node also ran a pod of the ensemble that all checks share, so wait until that ensemble has recovered.
     context.wait_healthy(3)?;
     Ok(summary)
 }
 
-/// Runs the disruptions in turn, and returns their durations.
+/// Restarts the ensemble, fails a node, drains each node and scales, and checks after each stage that `holders` still have their
+/// locks. Returns the duration of each stage.
 fn run_stages(context: &CheckContext<'_>, zones: &Zones, holders: &IdleHolders) -> Result<String> {
     let mut durations = Vec::new();
     let mut stage = |name: &str, pods: usize, disrupt: &dyn Fn() -> Result<()>| -> Result<()> {
@@ -124,7 +125,7 @@ pub(super) fn drain(context: &CheckContext<'_>, node: &str) -> Result<()> {
 /// Deletes the observer and then the voter in the client's zone while no operator runs. The connect string must keep serving.
 pub(super) fn zone_falls_back_without_the_operator(context: &CheckContext<'_>) -> Result<String> {
     let zones = zones(context)?;
-    // The checks run on the first node.
+    // This process connects from the first node, so that node's zone is the client's zone.
     let node = zones.values().next().context("no zone")?;
     context.in_namespace("fallback", |context| {
         let (zke, kubectl) = (&context.zke, context.zke.kubectl);

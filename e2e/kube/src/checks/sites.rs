@@ -24,10 +24,12 @@ use super::operators::StoppedOperator;
 use super::{CheckContext, reset_ensemble};
 use crate::OPERATOR_NAMESPACE;
 
-/// Timeout for one stage of a check, such as moving three votes. Each step waits ten seconds for stable servers.
+/// Timeout for one stage of a check, such as replacing three voters with those of another site. Before each membership change, the
+/// operator waits until the servers have been stable for ten seconds.
 const STAGE_LIMIT: Duration = Duration::from_secs(180);
 
-/// Time for which a forbidden step must not happen. It exceeds the operator's ten seconds of stabilization.
+/// Time for which a check verifies that the operator does not take a forbidden step. It exceeds the ten seconds that the operator
+/// waits before any step.
 const OBSERVATION: Duration = Duration::from_secs(15);
 
 /// Runs a check in the host's network namespace.

@@ -45,8 +45,8 @@ pub(super) fn missing_default_is_corrected(context: &CheckContext<'_>) -> Result
     with_cleanup(outcome, mark_default(true))
 }
 
-/// Changes the StorageClass under load. Bound volumes must be kept until `whenClassChanged` is `Delete`, and no session or write
-/// may be lost.
+/// Changes the StorageClass while a client writes. The operator may replace the volumes only after `volumes.whenClassChanged` is
+/// set to `Delete`, and no session or write may be lost.
 pub(super) fn volumes_move_to_another_class(context: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(context.layout).is_some() {
         return Ok("SKIPPED: only the harness's own cluster has two known classes".to_owned());

@@ -94,7 +94,8 @@ fn lose_and_restore(context: &CheckContext<'_>, service: SocketAddr) -> Result<S
         ],
     )?;
     ensure!(history.contains("delete  /orders\n"), "{history}");
-    // `--before-delete` must find the start of the deletion, although an earlier session deleted the queue's children.
+    // `--before-delete` must restore the state before the first delete in the subtree, although one session deleted the queue's
+    // children and another deleted their parents.
     let undo = plugin(
         context,
         &["restore", "shop", "/orders", "--before-delete", "--dry-run"],
@@ -144,7 +145,7 @@ fn fill(service: SocketAddr) -> Result<String> {
     Ok(jiff::Timestamp::from_millisecond(last.mtime)?.to_string())
 }
 
-/// Applies `op` to each znode of the queue, in batched `multi` requests.
+/// Applies `op` to the path of each child of `/orders/queue`, in batched `multi` requests.
 fn for_all(service: SocketAddr, op: impl Fn(String) -> MultiOp) -> Result<()> {
     let mut client = connect::client(service)?;
     for first in (0..NODES).step_by(AT_ONCE) {

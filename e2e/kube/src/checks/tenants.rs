@@ -55,7 +55,7 @@ pub(super) fn life_cycle(context: &CheckContext<'_>) -> Result<String> {
             nested.wait("Ready", "RootOverlaps")?;
             rotate(&app)
         })?;
-        // The deletion of the namespace has waited for the tenant's finalizer.
+        // The tenant's subtree must be gone already, because its finalizer has delayed the deletion of its namespace until then.
         let mut client = connect::client(owner.zke.client_address()?)?;
         ensure_refused(client.get("/apps/a", false), NO_NODE)?;
         ensure!(owner.zke.instances()? == pods, "a server was restarted");
@@ -132,7 +132,7 @@ pub(super) fn crd_is_installed_late(context: &CheckContext<'_>) -> Result<String
             &["--selector=app.kubernetes.io/name=quorate-operator"],
         )
         .and_then(|()| {
-            // Once a new generation is ready, the restarted operator must be reconciling without the tenants' CRD.
+            // Change the spec and wait for `Ready`, which proves that the restarted operator reconciles without the `ZkTenant` CRD.
             [json!({}), json!(null)].iter().try_for_each(|rebalance| {
                 context.zke.patch(&json!({"rebalance": rebalance}))?;
                 context.zke.wait_ready(context.progress, READY_LIMIT)

@@ -13,7 +13,7 @@ struct Case {
     says: &'static str,
 }
 
-/// Applies each invalid manifest over the running ensemble, and checks the API server's error message.
+/// Applies invalid manifests to the running ensemble. The API server must reject each with a message that explains the mistake.
 pub(super) fn refused_with_a_remedy(context: &CheckContext<'_>) -> Result<String> {
     let long = "n".repeat(60);
     let cases = [

@@ -24,7 +24,7 @@ const REPLACED_LIMIT: Duration = Duration::from_secs(120);
 /// Maximum allowed time without an acknowledged write. It covers an election after the leader receives SIGTERM.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-/// Deletes each voter's volume in turn under load. At least one voter must be the leader when it loses its volume.
+/// Deletes each voter's volume in turn under load, at least once that of the current leader. No acknowledged write may be lost.
 pub(super) fn each_voter_loses_its_volume(context: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(context.service()?, "/disks", WRITERS)?;
     let mut said = Vec::new();

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::{Origin, SERVERS};
 use crate::Kubectl;
 
-/// The simulated owner of the old ensemble, with the StatefulSet spec that it restores.
+/// Simulates the chart or operator that deployed the old Apache ensemble. Holds the original StatefulSet spec in order to restore
+/// it.
 pub(crate) struct Owner<'a> {
     kubectl: &'a Kubectl,
     namespace: &'a str,
@@ -59,7 +60,7 @@ impl<'a> Owner<'a> {
         }
     }
 
-    /// Creates the StatefulSet again, without the annotation of the migration.
+    /// Recreates the old StatefulSet from its original spec, without the `quorate.dev/migrate-to` annotation that a migration adds.
     pub(crate) fn recreates(&self) -> Result<()> {
         let set = json!({
             "apiVersion": "apps/v1",

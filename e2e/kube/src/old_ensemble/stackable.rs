@@ -19,7 +19,7 @@ const SECRET: &str = "old-certificates";
 
 const LIFETIME: Duration = Duration::from_hours(24 * 90);
 
-/// The label that marks pods that have mounted the listener volume.
+/// The label that Stackable's volume driver adds to a pod once its listener volume is mounted. The client Service selects on it.
 const MOUNTED: &str = "listener.stackable.tech/mnt.0123456789abcdef";
 
 /// Polling interval for pods that lack the `MOUNTED` label.
@@ -79,7 +79,7 @@ pub(crate) fn service_names(kubectl: &Kubectl, namespace: &str) -> Result<Vec<St
     ])
 }
 
-/// Creates the Secret of the old pods, and returns the CA.
+/// Creates a Secret with certificates for the Apache pods and their Service, and returns the CA that signed them.
 pub(super) fn create_certificates(kubectl: &Kubectl, namespace: &str) -> Result<Authority> {
     let authority = Authority::new("authority of the tests");
     let key_store = |names| -> Result<Value> {
@@ -107,7 +107,8 @@ pub(crate) fn secret(authority: &Authority, name: &str, names: Vec<String>) -> V
     authority.secret(name, names, Duration::ZERO, LIFETIME)
 }
 
-/// Gives the pods their certificates, and a probe that passes once they serve.
+/// Modifies the StatefulSet `set`: mounts the certificates into its pods, and makes their readiness probe pass only once the server
+/// serves clients.
 pub(super) fn arrange(set: &mut Value) -> Result<()> {
     let mut push = |list: &str, item: Value| {
         let list = set.pointer_mut(&format!("/spec/template/spec/{list}"));

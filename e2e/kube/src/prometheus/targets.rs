@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use super::config::Job;
 use crate::Kubectl;
 
-/// Polling interval for the pods. Prometheus applies the updates of any service discovery at the same interval.
+/// Interval at which the pods are listed. Polling faster would not help, because Prometheus applies target changes only this often.
 const POLL_PAUSE: Duration = Duration::from_secs(5);
 
 /// Interval at which the polling thread checks the stop flag.

@@ -36,8 +36,8 @@ const NODES_MAX: u32 = 1_400;
 const SMALL_BYTES: u64 = 128 << 20;
 const LARGE_BYTES: u64 = 512 << 20;
 
-/// Time in which the client fills the volumes. The alert's forecast begins after a quarter of this time, and a scrape and a rule
-/// evaluation can take 30 s each.
+/// Time in which the client fills the volumes. The alert must fire first: its rule predicts only from 25% usage on, and a scrape
+/// and a rule evaluation can take 30 s each.
 const FILL_TIME: Duration = Duration::from_secs(100);
 
 /// Checks that `ZkCapacityLow` fires before the first write is refused, and that each remedy in the runbook works on a full
@@ -135,7 +135,8 @@ fn create_small_ensemble(context: &CheckContext<'_>) -> Result<Vec<SmallDisk>> {
         .collect()
 }
 
-/// Fills the volumes in `FILL_TIME`. Returns the number of znodes, and the time from the alert to the first refusal.
+/// Fills the volumes in `FILL_TIME`. Returns the number of znodes created, and the time from the firing of `ZkCapacityLow` to the
+/// first refused write.
 fn fill_slowly(watch: &AlertMonitor<'_>) -> Result<(u32, Duration)> {
     let context = watch.context;
     for path in ["/app", QUEUE] {

@@ -106,8 +106,8 @@ pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Res
     ))
 }
 
-/// Applies `wanted` with restarts paused and a backup added, polls the queries, and then applies `wanted` unmodified. Without the
-/// pause, `zke_waiting` would be set too briefly to be scraped.
+/// Applies the manifest `wanted` with updates paused and a backup added, runs the queries in `open`, and then applies `wanted`
+/// unmodified. The pause keeps the operator's `zke_waiting` metric set for long enough to be scraped.
 fn paused_with_a_backup(
     watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
@@ -131,8 +131,8 @@ fn paused_with_a_backup(
     })
 }
 
-/// Creates a tenant and two sites, adds the standby's site queries to the unanswered queries in `open`, and polls until all
-/// return data, for at most [`SEEN_LIMIT`].
+/// Creates a tenant and a two-site ensemble, so that their metrics exist. Adds the queries about sites to `open`, the queries
+/// without data so far, and polls until all return data, for at most [`SEEN_LIMIT`].
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     tenants::with_quota(watch.context, || {
         sites::standby::with_small_standby(watch.context, |standby| {
@@ -189,7 +189,7 @@ fn reported(open: &[Query]) -> String {
     lines.join("\n")
 }
 
-/// Polls the unanswered queries until the ensemble is ready for its current generation.
+/// Polls `open`, the PromQL queries that have returned no data yet, until the ensemble is ready for its current generation.
 fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     poll_until(watch, open, WORK_LIMIT, |_| {
         let object = watch.context.zke.get()?;

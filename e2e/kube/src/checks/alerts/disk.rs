@@ -63,7 +63,7 @@ pub(in crate::checks) fn disk_fills(context: &CheckContext<'_>) -> Result<String
         "other pods lack capacity too: {others:?}"
     );
     drop(small);
-    // The data that the tmpfs was hiding is stale by now, so delete the volume instead of reusing it.
+    // Unmounting the tmpfs uncovers the volume's earlier data, which is stale by now. Delete the volume instead of reusing it.
     volume_loss::lose(context, &load, &victim)?;
     let writes = check_no_write_lost(context, load)?;
     Ok(format!(

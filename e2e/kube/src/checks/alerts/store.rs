@@ -31,7 +31,8 @@ const FAULTS: [(&str, StoreFault); 4] = [
 /// Minimum duration of the faults. They also last until all alerts have fired.
 const FAULT_TIME: Duration = Duration::from_secs(600);
 
-/// Timeout for the backup condition to report the fault: an upload must become due, and a slow upload must time out.
+/// Timeout for `BackupHealthy` to report the object store's fault. It covers the wait for the next upload, and that upload's
+/// timeout.
 const NOTICED_LIMIT: Duration = Duration::from_secs(360);
 
 /// Time for which the backup condition must be false before the alert fires.

@@ -37,10 +37,10 @@ pub(super) fn with_api<T>(kubectl: &Kubectl, work: impl FnOnce() -> Result<T>) -
     with_cleanup(outcome, kubectl.run(&["delete", "crd", CRD]))
 }
 
-/// Reports that `pods`, which must be ready, use `millicores` of CPU between them.
+/// Publishes `PodMetrics` that divide `millicores` of CPU usage evenly among `pods`, which must be ready.
 ///
-/// The autoscaler discards a young pod's sample if its window began before the pod became ready. The window is
-/// therefore empty. Samples do not expire, so they need no refresh.
+/// Each sample has a window of zero seconds, because the autoscaler discards a young pod's sample if its window began before the
+/// pod became ready. Samples do not expire, so they need no refresh.
 pub(super) fn publish(zke: &Zke<'_>, pods: &[Value], millicores: usize) -> Result<()> {
     let share = millicores.checked_div(pods.len()).context("no pods")?;
     let now = jiff::Timestamp::now().to_string();

@@ -93,8 +93,8 @@ fn kill(context: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
 
 /// Fails if a pause between acknowledged writes is too long. Returns a summary of the pauses.
 ///
-/// A leader killed during a membership change leaves one voter of three. The resulting pause lasts until Kubernetes has restarted
-/// the pod, so it is reported but has no limit.
+/// Pauses caused by killing a leader are reported but have no limit: if another voter is stopped for the migration at that time,
+/// there is no quorum until Kubernetes has restarted the leader's pod.
 pub(super) fn check_pauses(pauses: &[Range<Instant>], kills: &[Kill]) -> Result<String> {
     let mut longest = Duration::ZERO;
     let mut after_leaders = Vec::new();

@@ -58,7 +58,7 @@ pub(in crate::checks) fn replaces_a_zonal_volume(context: &CheckContext<'_>) -> 
             commands.join("; ")
         ))
     })?;
-    // The node's outage has also hit the shared ensemble.
+    // The failed node also ran a pod of the ensemble that all checks share, so wait until that ensemble has recovered.
     context.wait_healthy(3)?;
     Ok(summary)
 }
@@ -74,7 +74,8 @@ fn follow_advice(context: &CheckContext<'_>) -> Result<Vec<String>> {
         let degraded = condition(&object, "Degraded").unwrap_or(&Value::Null);
         let message = text_at(degraded, "/message");
         for mut words in deletions(message) {
-            // The status lags behind, and repeating a command would delete the object's replacement.
+            // Run each advised command only once. The status may still advise it afterwards, and a repeat would delete the
+            // recreated object.
             let command = format!("kubectl {}", words.join(" "));
             if !followed.contains(&command) {
                 context.progress.say(&command);

@@ -24,7 +24,7 @@ pub(super) const ELECTION_PORT: u16 = 3888;
 /// The Service that holds the machines' DNS records.
 const SERVICE: &str = "machines";
 
-/// The settings in `zoo.cfg` that a move to Kubernetes depends on.
+/// The `zoo.cfg` settings of an Apache server that determine whether its ensemble can be migrated to Kubernetes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     /// Whether `conf` is in `4lw.commands.whitelist`.
@@ -34,7 +34,8 @@ pub(super) struct Settings {
     pub(super) lists_client_ports: bool,
 }
 
-/// A machine and its server. Dropping it kills the server and removes the machine.
+/// A simulated host outside the cluster (a network namespace) and its Apache server. Dropping it kills the server and removes the
+/// network namespace.
 pub(super) struct Machine {
     pub(super) id: u8,
     pub(super) host: String,
@@ -105,7 +106,7 @@ pub(super) struct ApacheEnsemble<'a> {
 }
 
 impl<'a> ApacheEnsemble<'a> {
-    /// Creates the machines, publishes their names in the namespace of `site`, and starts the servers.
+    /// Creates the simulated hosts, publishes their DNS names in the namespace of `site`, and starts an Apache server on each.
     pub(super) fn start(site: &'a Site<'a>, settings: Settings) -> Result<Self> {
         let (progress, layout) = (site.context().progress, site.context().layout);
         let mut machines = Vec::new();

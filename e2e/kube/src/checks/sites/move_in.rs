@@ -1,5 +1,5 @@
-//! Moves the votes of three Apache servers on machines into a site, and back. No session or write may be lost, and no vote
-//! may move while a port is blocked or a member is static.
+//! Replaces three Apache voters outside the cluster with the servers of a Kubernetes site, and then reverses that. No session or
+//! write may be lost, and the voters must not change while a port is blocked or an Apache server lacks `reconfigEnabled`.
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::cluster::firewall::FirewallRule;
@@ -29,7 +29,8 @@ const STATIC: Settings = Settings {
     lists_client_ports: true,
 };
 
-/// Migrates Apache servers that have `reconfigEnabled`. A blocked election port must delay the move until it is opened.
+/// Migrates Apache servers that have `reconfigEnabled`. The voters must not change while an Apache server's election port is
+/// blocked.
 pub(in crate::checks) fn dynamic_members(context: &CheckContext<'_>) -> Result<String> {
     run(context, DYNAMIC)
 }
@@ -114,8 +115,9 @@ fn block_and_open_a_port(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result
     check_no_vote_moves(site, apache)
 }
 
-/// Enables reconfiguration on one Apache server after another, as `VotesMovable` advises. Makes two deliberate mistakes: the
-/// site's role is `Voter` from the start, and the last server is first restarted without `reconfigEnabled`.
+/// Restarts one Apache server after another with `reconfigEnabled`, as the `VotesMovable` condition advises. Makes two deliberate
+/// mistakes, which must not change the voters: the site asks for votes too early, and the last server is first restarted without
+/// the setting.
 fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> {
     let progress = site.context().progress;
     site.wait_condition(MOVABLE, "False", Some("StaticMembers"), &[])?;
@@ -136,8 +138,8 @@ fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> 
         ..last.settings
     };
     apache.restart(id, mistaken)?;
-    // Only a reconfiguration reveals a server without `reconfigEnabled`. It is recognized by a config version with a nonzero zxid
-    // counter, because a new leader assigns the counter 0.
+    // Wait for the no-op reconfiguration that reveals servers without `reconfigEnabled`, which ignore it. It has happened once the
+    // low 32 bits of the config version (a zxid) are nonzero, because the version that a new leader assigns has 0 there.
     eventually(progress, "a reconfiguration that changes nothing", || {
         for report in site.reports()? {
             let version = report.config.version;
@@ -150,14 +152,16 @@ fn make_dynamic(site: &Site<'_>, apache: &mut ApacheEnsemble<'_>) -> Result<()> 
     })?;
     site.wait_voters(&apache.ids())?;
     check_no_vote_moves(site, apache)?;
-    // A static server whose `server.N` lines differ from the leader's restarts its election endlessly, so the reason may differ.
+    // Expect the reason `StaticMembers` only if the server's `server.N` lines match the leader's. Otherwise that server restarts
+    // its election endlessly, and the condition may have another reason.
     let reason = mistaken.lists_client_ports.then_some("StaticMembers");
     site.wait_condition(MOVABLE, "False", reason, &[&host])?;
     apache.restart(id, advised)?;
     apache.wait_modes(&VOTING)
 }
 
-/// Waits until the condition names a static server, and returns that server with the settings that the message advises.
+/// Waits until `VotesMovable` names an Apache server without `reconfigEnabled`. Returns that server, and the settings that the
+/// condition's message advises for it.
 fn next_step<'a>(
     site: &Site<'_>,
     apache: &'a ApacheEnsemble<'_>,

@@ -65,8 +65,9 @@ fn relocate(old: &Site<'_>, new: &Site<'_>) -> Result<String> {
     clients.finish(&[new], &[])
 }
 
-/// Adds `spec.site`, and waits for the rolling restart that mounts its Secret. Returns the manifest as a cluster backup might
-/// store it: with the `quorate.dev/found` annotation, which lets only the object with this UID start a new ensemble.
+/// Turns the ensemble into a site by adding `spec.site`, and waits for the resulting rolling restart. Returns its manifest with the
+/// `quorate.dev/found` annotation, as a cluster backup might store it. That annotation holds a UID, and permits only the
+/// `ZkEnsemble` with that UID to bootstrap a new ensemble.
 fn become_site(old: &Site<'_>) -> Result<Value> {
     let context = old.context();
     let before = uids(&context.zke.pods()?);

@@ -1,7 +1,7 @@
-//! Follows the restarts of the voters of several sites, and fails if two are down together.
+//! Watches the restarts of the voters of several sites, and fails if two are down together.
 //!
-//! A voter is down while its pod is terminating or its server does not answer, and then until a server serves under its
-//! id. A running server that briefly has no leader is not down.
+//! A voter counts as down from when its pod is terminating or its server stops answering, until a server with its id serves clients
+//! again. A running server that briefly has no leader is not down.
 
 use std::time::Duration;
 

@@ -23,7 +23,7 @@ pub(super) const ENSEMBLE: &str = "orders";
 /// The Secret with the password that the sites share.
 const SECRET: &str = "sites-quorate-files";
 
-/// A site's namespace. Dropping it deletes the namespace.
+/// One site of a multi-site ensemble, with its own namespace and node. Dropping it deletes the namespace.
 pub(super) struct Site<'a> {
     cluster: &'a CheckContext<'a>,
     pub(super) name: &'static str,
@@ -82,7 +82,7 @@ impl<'a> Site<'a> {
         self.cluster.zke.kubectl
     }
 
-    /// Returns the context of the site's `ZkEnsemble`.
+    /// Returns a `CheckContext` whose ensemble under test is this site's `ZkEnsemble`.
     pub(super) fn context(&self) -> CheckContext<'_> {
         let zke = Zke {
             kubectl: self.kubectl(),
@@ -100,7 +100,7 @@ impl<'a> Site<'a> {
         node_port(self.kubectl(), &self.namespace, &self.node, true)
     }
 
-    /// Returns the name under which the other sites reach `pod`, which may also be a placeholder or a wildcard.
+    /// Returns the DNS name under which the other sites reach `pod`. `pod` may also be the placeholder `{pod}` or the wildcard `*`.
     pub(super) fn host(&self, pod: &str) -> String {
         let shared = self.cluster.layout.shared_domain();
         let domain = shared.as_deref().unwrap_or(CLUSTER_DOMAIN);
@@ -131,8 +131,8 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// Returns the site's manifest. If the site has its own cluster, `site.host` advertises names in the domain that the clusters
-    /// share.
+    /// Returns the site's `ZkEnsemble` manifest. If the site runs in a separate cluster, its servers advertise DNS names that the
+    /// other clusters can resolve.
     pub(super) fn manifest(&self, role: &str, seeds: &[String]) -> Result<Value> {
         let mut manifest = self.plain_manifest();
         let site = json!({
@@ -240,7 +240,7 @@ impl<'a> Site<'a> {
         sites.cloned().context("no status.site.sites")
     }
 
-    /// Waits until this site's status has all servers of `other` in `state`.
+    /// Waits until this site's `status.site.sites` reports every server of the site `other` as `state`, such as `InSync`.
     pub(super) fn wait_sees(&self, other: &Site<'_>, state: &str) -> Result<()> {
         let what = format!("site {} to see site {} as {state}", self.name, other.name);
         eventually(self.cluster.progress, &what, || {

@@ -1,5 +1,5 @@
-//! Tests a primary and a standby site with three servers and one operator each: a planned switchover, a drill, and a forced
-//! promotion after which the old primary returns.
+//! Tests a primary (voting) and a standby (non-voting) site with three servers and one operator each: a planned switchover, a trial
+//! recovery, and a forced promotion of the standby after which the old primary returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,10 +24,10 @@ use crate::zke::Zke;
 
 const PROMOTE: [&str; 5] = ["site", "promote", ENSEMBLE, "--yes", "--timeout-s=180"];
 
-/// A znode that the old primary creates after the promotion.
+/// A znode that the partitioned old primary creates after the standby's promotion, so that the two histories diverge.
 const DIVERGED: &str = "/diverged";
 
-/// Moves the votes to the standby and back. No session or write may be lost.
+/// Makes the standby site's servers the voters in place of the primary's, and then switches back. No session or write may be lost.
 pub(in crate::checks) fn switchover(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         let clients = start_clients(east.address, west)?;
@@ -40,8 +40,9 @@ pub(in crate::checks) fn switchover(context: &CheckContext<'_>) -> Result<String
     })
 }
 
-/// Fails the primary's node and promotes the standby. The returning servers form a quorum of their old config, but must not use
-/// it: every write that they acknowledge afterwards must be in the promoted site's history.
+/// Fails the primary site's node, promotes the standby, and recovers the node. The old primary's servers are still a quorum of
+/// their old config, but must not serve on their own: every write that they acknowledge afterwards must be in the promoted site's
+/// history.
 pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         // Route to unready pods too, so that readiness cannot hide a server that briefly serves its old history.
@@ -55,7 +56,7 @@ pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<S
         outage.comes_back()?;
         let exported = rejoin(east, west)?;
         let lost = allow_loss(&mut clients, at_risk, &exported, &replicated)?;
-        // The old primary still has the role Voter, but must not take its votes back.
+        // The old primary's spec still says `role: Voter`, but after the forced promotion its servers must not become voters again.
         consistently(context.progress, "the fenced site gets no vote", || {
             west.check_voters(&ids_of(&[west]))
         })?;
@@ -65,8 +66,9 @@ pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<S
     })
 }
 
-/// Follows the disaster recovery guide with network latency between the sites: a drill, a forced promotion while the primary is
-/// partitioned, `accept-loss` on the old primary, and a switchover back. Only writes that `export-diff` lists may be lost.
+/// Follows the disaster recovery guide with latency between the sites: a trial recovery, a forced promotion of the standby while
+/// the primary is partitioned, discarding the old primary's diverged writes, and a switchover back. Only the writes that `kubectl
+/// quorate export-diff` lists may be lost.
 pub(in crate::checks) fn drill_failover_failback(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         let _delays = [
@@ -107,7 +109,7 @@ pub(in crate::checks) fn drill_failover_failback(context: &CheckContext<'_>) -> 
     })
 }
 
-/// Moves all votes from one site to the other.
+/// Makes the servers of the site `to` voters, and then demotes those of the site `from` to non-voters.
 fn switch_over(from: &Site<'_>, to: &Site<'_>) -> Result<()> {
     to.wait_condition("VotesMovable", "True", None, &[])?;
     to.set_role("Voter")?;
@@ -120,7 +122,8 @@ fn switch_over(from: &Site<'_>, to: &Site<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Runs a recovery drill on the standby `west`. It must recover all writes so far, and must not disturb any server.
+/// Runs `kubectl quorate drill`, a trial restore, on the standby site `west`. The drill must recover all writes so far, and must
+/// not disturb any server.
 fn drill(east: &Site<'_>, west: &Site<'_>) -> Result<String> {
     let state = || -> Result<Vec<_>> {
         let of = |site: &Site<'_>| {
@@ -162,7 +165,7 @@ fn check_absent(sites: &[&Site<'_>], path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs `check` with the primary `east` and the standby `west`.
+/// Creates the voting site `east` and the non-voting standby site `west`, each with its own operator, and runs `check` on them.
 fn with_sites(
     context: &CheckContext<'_>,
     check: impl FnOnce(&Site<'_>, &Site<'_>) -> Result<String> + Send,
@@ -175,7 +178,8 @@ fn with_sites(
     })
 }
 
-/// Runs `work` with the standby of two sites that have one server each, and are managed by the shared operator.
+/// Creates a primary and a standby site with one server each, both managed by the cluster-wide operator. Runs `work` with the
+/// standby's `ZkEnsemble`.
 pub(in crate::checks) fn with_small_standby(
     context: &CheckContext<'_>,
     work: impl FnOnce(&Zke<'_>) -> Result<()>,
@@ -195,7 +199,7 @@ fn create(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     east.wait_sees(west, "InSync")
 }
 
-/// Starts the clients of the lock, and a writer for each site.
+/// Starts clients that compete for a lock, and a writer for each site.
 pub(super) fn start_clients(primary: SocketAddr, standby: &Site<'_>) -> Result<Workload> {
     let mut clients = Workload::default();
     clients.start_lock(&[primary, standby.address])?;
@@ -216,8 +220,8 @@ fn replicated_writes(
     Ok(writes)
 }
 
-/// Exempts the writes that are both `at_risk` and `exported` from the final check, and returns their number. Fails if one of them
-/// was `replicated` to the standby.
+/// Lets the final check accept the loss of the `at_risk` writes that the old primary has `exported` as diverged, and returns their
+/// number. Fails if such a write had been `replicated` to the standby, because it should then have survived.
 fn allow_loss(
     clients: &mut Workload,
     mut at_risk: BTreeMap<String, Vec<u8>>,
@@ -232,8 +236,8 @@ fn allow_loss(
     Ok(count)
 }
 
-/// Promotes `west` by force, and waits until all its servers vote. A promotion does not promise to keep sessions, so new
-/// clients take the lock, through `addresses`.
+/// Promotes the standby `west` by force, and waits until all its servers vote. Sessions may not survive a promotion, so this starts
+/// new lock clients, which connect to `addresses`.
 fn promote(
     west: &Site<'_>,
     east: &Site<'_>,
@@ -283,8 +287,8 @@ fn wait_decided(east: &Site<'_>, west: &Site<'_>) -> Result<bool> {
     )
 }
 
-/// Exports and discards any writes that only the old primary `east` has. Then waits until `east` follows without votes and
-/// reports that it is fenced. Returns the exported paths.
+/// Exports and discards any writes that only the old primary `east` has, and returns their paths. Waits until `east` follows `west`
+/// and reports that it is fenced, which means that it has given up its votes to the promoted site.
 fn rejoin(east: &Site<'_>, west: &Site<'_>) -> Result<BTreeSet<String>> {
     let (context, mut exported) = (east.context(), BTreeSet::new());
     if wait_decided(east, west)? {

@@ -149,7 +149,8 @@ fn stretch(sites: &[&Site<'_>]) -> Result<String> {
     ))
 }
 
-/// Creates the sites. Each has the others as seeds, and its own certificate from a shared CA.
+/// Creates each site's `ZkEnsemble`, with the other sites' hosts as its initial contacts (`seeds`) and its own certificate from a
+/// shared CA.
 fn create(sites: &[&Site<'_>], preferred: &Site<'_>) -> Result<()> {
     let authority = Authority::new("authority of the tests");
     let hour = Duration::from_secs(3600);
@@ -170,7 +171,7 @@ fn create(sites: &[&Site<'_>], preferred: &Site<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all sites vote, and each reports that the loss of a site is tolerated.
+/// Waits until the servers of all sites are voters, and each site reports `SiteFaultTolerant=True`.
 fn wait_healthy(sites: &[&Site<'_>]) -> Result<()> {
     for site in sites {
         site.wait_voters(&ids_of(sites))?;
@@ -196,7 +197,8 @@ fn wait_leads(site: &Site<'_>) -> Result<()> {
     )
 }
 
-/// Checks that the delay is in effect: a write through `site` needs a round trip to another site. Returns the shortest latency.
+/// Checks that the injected network delay is in effect: a write through `site` must take at least a round trip to another site.
+/// Returns the shortest write latency.
 pub(super) fn check_delay(site: &Site<'_>) -> Result<Duration> {
     let mut client = connect::client(site.address)?;
     let mut shortest = Duration::MAX;

@@ -40,13 +40,14 @@ impl Workload {
         self.wait_writes(&[address])
     }
 
-    /// Starts the clients of the lock, with all `addresses` in their connect string. The first one must serve now.
+    /// Starts clients that compete for a lock, with all `addresses` in their connect string. The first address must already accept
+    /// sessions.
     pub(super) fn start_lock(&mut self, addresses: &[SocketAddr]) -> Result<()> {
         self.lock = Some(LockClients::start_on(addresses)?);
         Ok(())
     }
 
-    /// Stops the clients of the lock. Fails if one has lost its session, or two have held the lock together.
+    /// Stops the clients that compete for the lock. Fails if a client has lost its session, or two have held the lock together.
     pub(super) fn stop_lock(&mut self) -> Result<()> {
         self.turns += self
             .lock
@@ -73,7 +74,7 @@ impl Workload {
             .try_for_each(|lock| lock.wait_more(TURNS, PROGRESS_LIMIT))
     }
 
-    /// Waits for progress of all clients.
+    /// Waits until every writer has had more writes acknowledged, and the lock has been acquired again.
     pub(super) fn wait_all(&self) -> Result<()> {
         self.wait_writes(&self.writers.keys().copied().collect::<Vec<_>>())
     }
@@ -88,8 +89,8 @@ impl Workload {
         self.at_risk.extend(writes);
     }
 
-    /// Stops the clients. Checks the lock and the sessions, that the servers of `sites` have equal trees, and that they
-    /// and the `others` have every acknowledged write.
+    /// Stops the clients. Fails if a lock client lost its session or shared the lock, if the servers of `sites` have different
+    /// trees, or if an acknowledged write is missing on those servers or at the addresses in `others`.
     pub(super) fn finish(mut self, sites: &[&Site<'_>], others: &[SocketAddr]) -> Result<String> {
         self.stop_lock()?;
         let mut acknowledged = BTreeMap::new();

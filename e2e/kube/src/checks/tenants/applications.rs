@@ -33,7 +33,7 @@ pub(in crate::checks) fn solr_and_kafka_share_an_ensemble(
         create_collection(&node, "first")?;
         broker.messages("first")?;
 
-        // Kafka leaves one znode with an open ACL even with zookeeper.set.acl, and the status must name that znode.
+        // Kafka leaves one znode with an open ACL even with `zookeeper.set.acl`, and the tenant's status must name that znode.
         let reported = kafka.wait("Isolated", "OpenNodes")?.to_string();
         ensure!(reported.contains("1 of the znodes, such as /kafka/consumers"), "{reported}");
         kafka.client()?.make_private("/kafka/consumers")?;

@@ -44,7 +44,8 @@ impl Neighbours {
         Ok(())
     }
 
-    /// Has the installed operator apply a new quota to each tenant, and checks that it keeps their credentials.
+    /// Changes each tenant's quota, waits until the operator has applied it, and checks that the tenant's credentials are
+    /// unchanged.
     pub(in crate::checks) fn wait_reconciled(&self, owner: &CheckContext<'_>) -> Result<()> {
         for (name, first) in [("digest", &self.digest), ("sasl", &self.sasl)] {
             let tenant = tenant(owner, name);
