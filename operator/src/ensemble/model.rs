@@ -1,6 +1,7 @@
 //! The simulated world in which tests run the real reconcile: Kubernetes and the servers, in virtual time.
 //!
-//! A world has one ensemble (`zab`), and a `Cluster` for each of its sites. A plain ensemble is one site.
+//! A world has one ensemble (`zab`), and a `Cluster` for each Kubernetes cluster (site) that the ensemble
+//! spans. Most ensembles have one site.
 //!
 //! - The API server: `api`, `requests`, `store`, `api_faults`, `admission`, `quota`.
 //! - The controllers: `garbage`, `sets`, `scheduler`, `volumes`, `issuer`.
@@ -81,7 +82,7 @@ struct State {
     age_s: i64,
 }
 
-/// A shared handle to the simulated world. It also selects one site's cluster.
+/// A shared handle to the simulated world. Each handle refers to one of the world's Kubernetes clusters (sites).
 #[derive(Clone)]
 pub(crate) struct World {
     state: Arc<Mutex<State>>,
@@ -172,7 +173,7 @@ impl World {
     }
 }
 
-/// Exclusive access to one cluster.
+/// A lock guard of the simulated world that dereferences to one Kubernetes cluster.
 pub(crate) struct ClusterGuard<'a>(MutexGuard<'a, State>, usize);
 
 impl Deref for ClusterGuard<'_> {
@@ -189,7 +190,7 @@ impl DerefMut for ClusterGuard<'_> {
     }
 }
 
-/// Exclusive access to the servers.
+/// A lock guard of the simulated world that dereferences to the simulated servers.
 pub(crate) struct ZabGuard<'a>(MutexGuard<'a, State>);
 
 impl Deref for ZabGuard<'_> {

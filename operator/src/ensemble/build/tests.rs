@@ -377,7 +377,8 @@ fn longest_name_fits_into_dns_labels() {
     }
 }
 
-/// The creator of an ensemble chooses its image, and so can read everything that is mounted into its pods.
+/// The creator of an ensemble chooses its image, and so can read everything that its pods can. The operator must therefore give the
+/// pods no access beyond what the servers need.
 #[test]
 fn default_pods_have_no_extra_volume_types_env_containers_or_host_access() {
     let mut ensemble = valid_with_observers(3);
@@ -469,7 +470,8 @@ fn required_topology_spread_honors_node_taints_except_in_pod_templates_of_older_
     assert_eq!(policies(&ensemble), [Value::Null, Value::Null]);
     ensemble.spread = quorate_crd::Spread::Required;
     assert_eq!(policies(&ensemble), ["Honor", "Honor"]);
-    // Templates from earlier operators lack the taint policy. They keep their fingerprint until another change replaces them.
+    // Pod templates written by earlier operator releases lack `nodeTaintsPolicy`. Their fingerprint must stay the same, so that the
+    // new field alone restarts no server.
     ensemble.operator_digest = "operator:made-up=".to_owned();
     let config_hash = settings_revision(&ensemble);
     let config_hashes =

@@ -486,7 +486,8 @@ fn ca_secret_copied_to_another_namespace_is_replaced_and_kept_in_the_original_on
     assert!(leaf.signed_by_current_ca && leaf.ca_count == 1);
 }
 
-/// Returns a site in another namespace, and its Secrets. The Secret that its `site.caSecretName` names has the data of `ca`.
+/// Returns one site of a multi-cluster ensemble, and its Secrets. The shared CA Secret (`site.caSecretName`) is a copy of `ca`, or
+/// is missing if `ca` is `None`.
 fn sharing(ca: Option<&Secret>) -> (ValidatedEnsemble, Secrets) {
     let tls = json!({"peer": {"mode": "Require"}});
     let mut site = valid_new_site(json!({"site": {"caSecretName": "sites-ca"}, "tls": tls}));

@@ -28,8 +28,8 @@ pub(crate) struct Backup {
     /// For each gap in the backup, the time of the first lost write, and the gap as the agent reports it.
     gaps: Vec<(Timestamp, BackupGap)>,
     recovery_point: Option<Timestamp>,
-    /// The time and the number of backup gaps when the last reconcile began. That reconcile must have seen at least this
-    /// state.
+    /// The time and the number of backup gaps when the last reconcile began. The status that it wrote must account for every
+    /// problem that existed by then.
     reconcile_start: Option<(Timestamp, usize)>,
 }
 

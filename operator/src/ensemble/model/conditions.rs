@@ -1,4 +1,5 @@
-//! Compares the safety that the conditions and the disruption budget report with the true state of the servers.
+//! Checks the `ZkEnsemble` conditions and the PodDisruptionBudget against the true state of the simulated servers, so that neither
+//! overstates the ensemble's health.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,10 @@ use super::sets::ordinals;
 use super::store::{items, text};
 use super::zab::Zab;
 
-/// The replication lag, in seconds, from which a lagging voter rules out `Ready=True`.
+/// If a voter lags by this many seconds, the status must not say `Ready=True`.
 const READY_LAG_S: i64 = 11;
 
-/// The replication lag, in seconds, from which a lagging voter rules out `Degraded=False`.
+/// If a voter lags by this many seconds, the status must not say `Degraded=False`.
 const DEGRADED_LAG_S: i64 = 121;
 
 impl Cluster {

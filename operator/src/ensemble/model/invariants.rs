@@ -23,11 +23,13 @@ use crate::members::ConfigVersion;
 pub(crate) struct Checks {
     /// The uids of the claims that the user has deleted, and of the `ZkEnsemble`s deleted together with their volumes.
     given_up: BTreeSet<String>,
-    /// The uids of the claims whose deletion has been checked.
+    /// The uids of the PersistentVolumeClaims that `check_claim_deletion` has seen, so that it checks each deletion only once.
     checked: BTreeSet<String>,
-    /// The uids of the pods that were created before the operator had written a status, on which the admission policy depends.
+    /// The uids of the pods that the migration's admission policy could not check, because they were created before the operator
+    /// had written the status that the policy reads.
     pub(super) unguarded_pods: BTreeSet<String>,
-    /// The ready observers that the operator has restarted, by pod name, with the pod's uid and the desired count.
+    /// The observers that the operator has restarted and that are not ready again. Maps the pod name to the old pod's uid and to
+    /// the desired number of observers at the time.
     observers_away: BTreeMap<String, (String, usize)>,
     /// The instance ids of the server processes that have received a bootstrap request.
     bootstrapped: BTreeSet<String>,
@@ -59,7 +61,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that `caller` holds the Lease for its disruptive `action`.
+    /// Checks that the operator `caller` holds the leader election Lease when it performs the disruptive `action`.
     fn check_lease(&self, zab: &mut Zab, caller: &str, action: &str) {
         zab.journal.record(format!("{caller} {action}"));
         if caller != self.holder() {
@@ -156,8 +158,8 @@ impl Cluster {
         }
     }
 
-    /// Checks that a completed bootstrap stays complete, that the config version does not decrease, and that a forced
-    /// recovery is necessary.
+    /// Checks a status update: a completed bootstrap must stay complete, the config version must not decrease, and a single-cluster
+    /// ensemble may be recovered by force only if no quorum has its data.
     fn check_status(&self, zab: &mut Zab, before: &Value, after: &Value) {
         if summary(before) != summary(after) {
             zab.journal
@@ -219,7 +221,7 @@ impl Cluster {
         let step = planned
             .as_ref()
             .and_then(|planned| planned.plan.step.as_ref());
-        // After a forced promotion, recovery restarts are exempt: they take the site's servers out of the old ensemble.
+        // Restarts after a forced recovery are exempt from the one-voter limit: they only move servers off the abandoned config.
         if !(zab.is_forced
             && matches!(
                 step,
@@ -294,7 +296,8 @@ impl Cluster {
         let is_misplaced = class.is_some_and(|class| claim["spec"]["storageClassName"] != class)
             && (claim["status"].is_null()
                 || (spec["volumes"]["whenClassChanged"] == "Delete" && zab.may_lose(id)));
-        // A reconcile that the test has paused acts on an earlier spec, so also accept a deletion that this spec allowed.
+        // A reconcile that the test has paused acts on an outdated spec. Also accept the deletion if that spec asked to replace
+        // claims of this StorageClass.
         let was_misplaced = tap::was_paused()
             && tap::planned().is_some_and(|planned| {
                 let class = claim["spec"]["storageClassName"]
@@ -340,7 +343,8 @@ impl Cluster {
         }
     }
 
-    /// Checks that a pod whose server has run is never given a `zoo.cfg` with which it cannot start again.
+    /// Reports a violation if a server that has run before fails to start because of a `zoo.cfg` from the operator. Files that were
+    /// edited by hand are exempt.
     pub(super) fn check_failed_start(zab: &mut Zab, pod: &Pod, settings: &Settings, why: &str) {
         if pod.settings.is_some() && settings.get("editedByHand").is_none() {
             zab.journal.fail(format!(

@@ -46,7 +46,7 @@ pub(crate) struct Pod {
     pub(crate) settings: Option<Arc<Settings>>,
     refusal: Option<RefusalPage>,
     mounts: Arc<Mounts>,
-    /// The value of `Store::file_changes` at the last refresh of the mounts.
+    /// The store's count of ConfigMap and Secret changes (`Store::file_changes`) when the pod's mounts were last refreshed.
     mounted_at: u64,
     /// The container state that was last written to the pod's status.
     reported: Option<Container>,

@@ -51,8 +51,8 @@ impl Cluster {
     }
 }
 
-/// Returns the server that gains or loses its vote in a site's plan. Removing an absent voter does not count, because that
-/// step need not wait for other voters.
+/// Returns the server that becomes or ceases to be a voter in the plan's step, for a multi-cluster ensemble. Returns `None` if the
+/// step removes a voter that is not in sync, because such a step need not wait for other voters.
 fn moved_vote(plan: &Plan) -> Option<u8> {
     let (joining, leaving) = plan.step.as_ref()?.moved_votes();
     let mut servers = plan
@@ -188,8 +188,8 @@ impl Members for FakeMembers {
             .ok_or_else(|| down().into())
     }
 
-    /// Simulates a survey in two calls, because the state can change between reading the registry and asking the other
-    /// servers.
+    /// Returns one server's view of all servers of a multi-cluster ensemble. It takes two simulated calls, because the state can
+    /// change between reading the shared registry and asking the other servers.
     async fn survey(
         &self,
         ip: IpAddr,

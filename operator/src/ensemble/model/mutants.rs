@@ -1,5 +1,5 @@
-//! Bugs that a test injects into the real reconcile, and that the random walks must find. A mutant changes the
-//! observation, the plan or an API request, so one build has all of them.
+//! Bugs (mutants) that a test injects into the real reconcile, and that the randomized simulations must detect. A mutant alters the
+//! observation, the plan or an API request at runtime, so none needs a build of its own.
 
 use quorate_admin::tenant::{TenantAction, TenantRequest, Tree, registry_version};
 use quorate_crd::Recovery;
@@ -19,7 +19,7 @@ use crate::ensemble::validate::ValidatedEnsemble;
 pub(crate) enum Mutant {
     /// Scales the StatefulSet down at once, even if the removed pods are still members.
     ShrinksFirst,
-    /// Bootstraps any server that has an empty disk, which gives it a vote.
+    /// Sends a bootstrap request to a server with an empty disk although the ensemble already exists, which lets that server vote.
     BootstrapsAnyEmptyServer,
     /// Omits the version of the member list in `zoo.cfg`, so that a stale list on a server's volume always takes precedence.
     ForgetsMembers,
@@ -29,20 +29,23 @@ pub(crate) enum Mutant {
     IgnoresLag,
     /// Forces a recovery although the other voters are only unreachable and may still have their data.
     RecoversWhileUnreachable,
-    /// Sends a tenant's request with the latest registry version, which defeats the compare-and-set against stale requests.
+    /// Stamps a tenant's request with the latest version of the tenant registry instead of the version that was read, so the
+    /// compare-and-set no longer rejects stale requests.
     IgnoresRegistryVersion,
     /// Adopts an existing znode as a tenant's root although the ensemble's spec does not allow it.
     AdoptsAnyRoot,
     /// Deletes the data of every deleted tenant, even if its spec says to retain the data.
     DeletesRetainedRoot,
 
-    /// Executes a site's steps without acquiring the lease that the sites share.
+    /// Restarts or reconfigures servers without the lease that lets only one site (Kubernetes cluster) of an
+    /// ensemble do so at a time.
     NoLease,
-    /// Acquires the lease that the sites share even while another site holds it.
+    /// Takes the lease that serializes changes across sites (Kubernetes clusters) even while another site holds it.
     LeaseFreedEarly,
-    /// Bootstraps a new ensemble in a site that lacks the annotation that permits this.
+    /// Bootstraps a new multi-cluster ensemble although the user has not permitted that with an annotation.
     FoundsUnasked,
-    /// Deletes a pod without checking that its server is still the process that was observed before the lease was acquired.
+    /// Deletes a pod after acquiring the cross-cluster lease, without checking that its server is still the process that was
+    /// observed when the deletion was planned.
     TrustsObservedProcess,
 
     /// Adopts volumes that were copied from an ensemble with another namespace or name.
@@ -53,7 +56,8 @@ pub(crate) enum Mutant {
     DelegatesRetention(&'static str),
     /// Writes the newest settings into the config file of every pod, without trying them on one pod first.
     SharesOneConfigFile,
-    /// Leaves a new pod template on the StatefulSet although no voter has run successfully with it.
+    /// Leaves a new pod template on the StatefulSet before any voter has run successfully with it, so every
+    /// recreated pod gets the untested template.
     SkipsTrial,
     /// Neither validates the user's Secrets nor notices that servers reject them.
     IgnoresSecrets,
@@ -227,7 +231,7 @@ fn restart_outdated(observed: &Observed) -> Option<Step> {
     })
 }
 
-/// Plans as if the user's recovery request had abandoned every voter that does not answer.
+/// Plans as if the user's recovery request had listed every unresponsive voter as permanently lost.
 fn abandon_silent(ensemble: &ValidatedEnsemble, observed: &Observed, plan: &Plan) -> Option<Plan> {
     let asked = ensemble
         .recovery_request

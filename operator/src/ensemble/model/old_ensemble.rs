@@ -75,14 +75,15 @@ impl Cluster {
         }
     }
 
-    /// Simulates the admission policy that forbids deleting a `ZkEnsemble` whose migration has switched but not finished.
+    /// Simulates the admission policy that forbids deleting a `ZkEnsemble` during a migration, from the moment that a new server
+    /// has taken over an Apache server's vote until the migration is finished.
     pub(super) fn forbids_deletion(&self) -> bool {
         !self.moved_votes().is_empty()
             && self.ensemble()["status"]["migration"]["state"] != "Finished"
     }
 
-    /// Starts an Apache server, unless its pod was admitted while no `ZkEnsemble` status existed for the admission policy to
-    /// read. No operator can prevent the harm that such a server does, so the model only requires that its pod is removed.
+    /// Starts an Apache server. It is a violation if a new server has already taken over its vote. If the pod was admitted before
+    /// the admission policy had a status to read, no operator could have prevented that, so the start just fails.
     pub(super) fn start_old_server(&self, zab: &mut Zab, pod: &Pod) -> Result<(), String> {
         let (id, namespace) = (pod.server_id - OLD_BASE, &self.namespace);
         let is_finished = zab.config().version.0 > 0;

@@ -1,4 +1,5 @@
-//! The StatefulSet controller, for `OnDelete` and `Parallel`: adoption, scaling, claims and their retention policies.
+//! Simulates the StatefulSet controller with the `OnDelete` update strategy and `Parallel` pod management: adoption of orphans,
+//! scaling, PersistentVolumeClaims and their retention policies.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
@@ -93,7 +94,8 @@ impl Cluster {
         }
     }
 
-    /// Applies the claim retention policy: makes the StatefulSet, or a pod that is scaled away, the owner of the pod's claims.
+    /// Applies `persistentVolumeClaimRetentionPolicy` by setting the owner of the pod's claims: the pod itself if it is scaled away
+    /// and `whenScaled` is `Delete`, or else the StatefulSet if `whenDeleted` is `Delete`.
     fn apply_retention(&mut self, set: &Object, pod: &Object, is_wanted: bool) {
         let deletes =
             |event: &str| set["spec"]["persistentVolumeClaimRetentionPolicy"][event] == "Delete";
@@ -166,8 +168,8 @@ impl Cluster {
         let Some(Ok(created)) = admitted.map(|()| self.store.create(resource, object)) else {
             return false;
         };
-        // Until the operator finds the old StatefulSet, the status lists no moved votes, so the admission policy cannot
-        // deny an old server's pod.
+        // A migration's admission policy reads the status to deny the pods of Apache servers that were already replaced. It cannot
+        // deny any until the operator has found the Apache StatefulSet and written that status.
         let is_guarded =
             self.is_recorded() && self.condition("Ready")["reason"] != "OldEnsembleNotFound";
         if resource == "pods" && !is_guarded {

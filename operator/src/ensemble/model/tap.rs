@@ -90,8 +90,8 @@ fn with_state<T: Default>(read: impl FnOnce(&mut TapState) -> T) -> T {
         .unwrap_or_default()
 }
 
-/// Whether `call` directly follows a confirmation of the Lease, and has a timeout that keeps it from arriving after
-/// another operator has taken over.
+/// Whether the operator makes `call` right after confirming that it holds the Lease, and with a timeout. Such a call cannot arrive
+/// after another operator has taken over, so `Pause::After` never pauses before it.
 pub(crate) fn is_time_limited(call: &str) -> bool {
     call.starts_with("delete-")
         || ["form-server", "move-vote", "patch-statefulsets"].contains(&call)

@@ -31,20 +31,20 @@ pub(crate) struct Tenants {
     pub(crate) tree: MemoryTree,
     /// The probability, in percent, that a server loses its leader midway through the writes of a tenant request.
     pub(crate) interrupted_percent: u64,
-    /// The applications' znodes, each with the tenant that it belongs to, and whether it is ephemeral.
+    /// Maps the path of each znode that an application has written to its tenant, and to whether the znode is ephemeral.
     data: BTreeMap<String, (String, bool)>,
-    /// The tenants, with their roots, that were provisioned and have not been released.
+    /// The tenants that are currently provisioned, each with its root path.
     pub(crate) holders: BTreeSet<Claim>,
-    /// The tenants that were released and have not been created again.
+    /// The tenants that were deprovisioned with their data kept, and have not been created again.
     pub(crate) released: BTreeSet<String>,
-    /// The namespaces that the ensemble's spec has ever allowed. The next two fields do the same for adoptions and data
-    /// deletions.
+    /// The namespaces that `spec.tenants` has ever allowed to have tenants. Likewise, `adopted` has the existing roots that tenants
+    /// were ever allowed to take over, and `doomed` the roots whose deletion was ever allowed.
     namespaces: BTreeSet<String>,
     adopted: BTreeSet<Claim>,
     doomed: BTreeSet<Claim>,
     /// For each tenant whose application has deleted its root, the tree as it was before the deletion.
     backups: BTreeMap<Claim, MemoryTree>,
-    /// Number of tenant requests that got a final reply, after which the reconcile writes a status.
+    /// Number of tenant requests whose reply was not `Repeat`. Only after such a reply does the reconcile write a status.
     pub(crate) final_replies: u64,
 }
 
@@ -62,15 +62,18 @@ fn is_within(path: &str, root: &str) -> bool {
 
 /// The actual state of a tenant's passwords, against which its conditions are checked.
 struct LoginState {
-    /// Whether the password in the tenant's Secret is registered as some site's current password.
+    /// Whether the password in the tenant's Secret is the current password that one of the ensemble's Kubernetes clusters has
+    /// registered. Also true for a tenant without a login.
     is_published_valid: bool,
-    /// Whether `acceptPreviousPasswords` is false, but the site that published the Secret still has a previous password.
+    /// Whether `acceptPreviousPasswords` is false, but an older password from the Kubernetes cluster that
+    /// wrote the Secret is still registered.
     refuses_own_previous: bool,
-    /// Whether `acceptPreviousPasswords` is false, but some site still has a previous password.
+    /// Whether `acceptPreviousPasswords` is false, but an older password from any Kubernetes cluster is still registered.
     refuses_any_previous: bool,
 }
 
-/// Returns the write that renews a tenant's ownership record for `root` after a restore from `backup`, if one is needed.
+/// Returns the request that rewrites the znode that records which tenant owns `root`. It is needed only if the tenant had its root
+/// in `backup` and has lost it since.
 fn record_renewal(tree: &MemoryTree, backup: &MemoryTree, root: &str) -> Option<Request> {
     let path = root_record_path(root);
     let (now, then) = (tree.znode(&path)?, backup.znode(&path)?);
@@ -117,7 +120,8 @@ impl Tenants {
             .unwrap();
     }
 
-    /// Whether the tenant holds its root, no other tenant may adopt it, and no other application has created that znode.
+    /// Whether the root of `claim` is exclusively its tenant's: the tenant is provisioned, no other tenant may take the root over,
+    /// and no other application has created that znode.
     fn owns(&self, claim: &Claim) -> bool {
         let (tenant, root) = claim;
         self.holders.contains(claim)
@@ -248,8 +252,8 @@ impl Tenants {
         }
     }
 
-    /// Records the namespaces, adoptions and data deletions that the specs allow now. A delayed request may rely on them
-    /// later.
+    /// Records what the specs allow now: the namespaces of tenants, the takeover of existing roots, and the deletion of data. A
+    /// request that is sent now may arrive after the spec has withdrawn the permission.
     pub(crate) fn note_consent(&mut self, cluster: &Cluster) {
         let rules = &cluster.ensemble()["spec"]["tenants"];
         let namespaces = items(&rules["namespaces"])

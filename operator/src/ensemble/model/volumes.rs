@@ -51,7 +51,7 @@ impl Cluster {
                 match pod {
                     None if claim.is_terminating() => self.destroy_volume(zab, claim.name()),
                     _ if claim["status"].is_null() => {}
-                    // During fault injection, some file systems are expanded only when they are mounted again.
+                    // If `percent` is below 100, an expansion sometimes completes only after the volume is mounted again.
                     pod => self.expand(&claim, pod.as_deref(), !zab.dice.percent(percent)),
                 }
             }

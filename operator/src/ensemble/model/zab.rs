@@ -1,8 +1,8 @@
 //! An abstract model of Zab: each server's disk, process and leader, and the acknowledged transactions.
 //!
-//! It covers partially replicated proposals, reconfigurations, lost disks, slow servers, observers, partitions between sites, the
-//! sides of a fork, Apache servers that ignore reconfigurations, and the votes of a migration. An election and a
-//! synchronization are atomic.
+//! It covers partially replicated proposals, reconfigurations, lost disks, slow servers, observers, partitions between sites
+//! (Kubernetes clusters), histories forked by a forced recovery, Apache servers that ignore reconfigurations, and the handover of
+//! votes from Apache servers in a migration. An election and a synchronization are atomic.
 //!
 //! Servers are keyed by their ids. The old server of a migration shares its id with a new one, so its key is `OLD_BASE`
 //! plus the id.
@@ -73,8 +73,8 @@ pub(crate) struct Disk {
     has_backup: bool,
     /// Whether the server has taken over the vote of an Apache server during a migration.
     pub(crate) has_moved_vote: bool,
-    /// The config version at which the server yielded: it stopped serving in favor of the other side of a fork. Adopting a
-    /// later config ends that state.
+    /// The config version at which the server stopped serving in favor of another branch of a forked history. The server may serve
+    /// again once it adopts a later config.
     yielded: Option<ConfigVersion>,
 }
 
@@ -97,7 +97,7 @@ pub(crate) struct Launch {
     /// The member list in `zoo.cfg`.
     pub(crate) list: Membership,
     pub(crate) is_observer: bool,
-    /// Whether the server asks the others for their configs, as the servers of a site do.
+    /// Whether the server checks its peers' configs for a forked history, as the servers of a multi-cluster ensemble do.
     pub(crate) compares_configs: bool,
     /// The member lines that the config will have once the server's migration is complete; empty if it is not migrating.
     pub(crate) migrates_to: Vec<String>,
@@ -107,13 +107,14 @@ pub(crate) struct Launch {
 struct Process {
     instance: u32,
     started_s: i64,
-    /// The highest spec generation in any migration request. `released` is the generation for which the old server may
-    /// restart.
+    /// The highest spec generation of any migration request so far; requests with a lower one are rejected. `released` is the
+    /// generation of the request that allowed the replaced Apache server to restart, for a rollback.
     generation: i64,
     released: Option<i64>,
-    /// Whether the server has compared its config with the other sites at startup, and may take part in Zab.
+    /// Whether the server may take part in Zab. In a multi-cluster ensemble it must first check its peers for a forked history.
     is_admitted: bool,
-    /// The reason that the server reports for not serving: `conflict` or `awaiting-site`.
+    /// The reported reason for not serving: `conflict` if the server has transactions that a leader on another branch of a forked
+    /// history lacks, or `awaiting-site` if it waits at startup for the servers of a newer branch.
     blocker: Option<&'static str>,
 }
 
@@ -147,7 +148,8 @@ impl Server {
             && !lines.any(|line| self.disk.config.lines.contains(line))
     }
 
-    /// Stores `config` as the committed config if it is newer than the server's current one.
+    /// Stores `config` as the committed config if the server has none, or if `config` is newer and the
+    /// server's membership is not static.
     fn adopt(&mut self, config: &Membership) {
         let own = &self.disk.config;
         if own.voters.is_empty() || (!self.is_static() && config.version > own.version) {
@@ -168,10 +170,10 @@ pub(crate) struct Zab {
     pub(crate) slow: BTreeMap<u8, Slowness>,
     /// The servers whose election port fails the reachability test.
     pub(crate) closed_ports: BTreeSet<u8>,
-    /// The probability that a proposal, or the commit of a config, reaches a follower.
+    /// The probability, in percent, that a proposal or the commit of a config reaches a follower.
     pub(crate) reach_percent: u64,
-    /// Whether the user has accepted the loss of writes, by forcing a promotion or by deleting too many volumes. There may
-    /// then be two leaders until one is fenced.
+    /// Whether the user has accepted the loss of writes, by forcing one site to continue without a quorum or by deleting too many
+    /// volumes. There may then be two leaders until one is fenced.
     pub(crate) is_forced: bool,
     pub(crate) acknowledged: Vec<Entry>,
     /// The source of all random choices in the world.
@@ -179,15 +181,16 @@ pub(crate) struct Zab {
     pub(crate) journal: Journal,
     pub(crate) clients: Clients,
     pub(crate) tenants: Tenants,
-    /// The in-sync voters that an operator has stopped and that have not rejoined: each id, with the stopped process's
-    /// instance.
+    /// The serving voters that an operator has stopped and that have not rejoined. Maps the server id to the
+    /// instance number of the stopped process.
     away: BTreeMap<u8, u32>,
-    /// The server from which a forced recovery continues. It is cleared at the next election.
+    /// The server whose data a forced recovery keeps after the loss of the quorum. Cleared at the next election.
     survivor: Option<u8>,
     /// A counter that provides unique numbers for processes and transactions.
     serial: u32,
     pub(crate) is_founded: bool,
-    /// The epochs of all configs that a recovery or a promotion has forced. Each starts a fork of the history.
+    /// The epochs of all configs that were imposed without a quorum, by a recovery or a site's promotion.
+    /// Each starts a new branch of the history.
     forks: BTreeSet<u64>,
 }
 
@@ -327,8 +330,8 @@ impl Zab {
             .collect()
     }
 
-    /// Returns the newest committed config on any server's disk, ignoring servers that have yielded to the other side of a
-    /// fork.
+    /// Returns the newest committed config on any server's disk. Ignores servers that have stopped serving in favor of another
+    /// branch of a forked history.
     pub(crate) fn config(&self) -> Membership {
         let servers = self.servers.values().filter(|server| !server.has_yielded());
         let disks = servers.map(|server| &server.disk);
@@ -337,12 +340,13 @@ impl Zab {
         newest.map(|disk| disk.config.clone()).unwrap_or_default()
     }
 
-    /// Returns the site registry as the server `id` has stored it.
+    /// Returns the copy that server `id` holds of the registry, the state shared by the sites of a multi-cluster ensemble.
     pub(crate) fn registry(&self, id: u8) -> Option<VersionedRegistry> {
         self.servers.get(&id)?.disk.registry.clone()
     }
 
-    /// Returns the id under which the server `key` votes; `None` for an observer, or a migrating server that has no vote yet.
+    /// Returns the server id under which the server at `key` in `servers` votes. Returns `None` for an observer, and for a
+    /// migration's new server that has not yet taken over its Apache server's vote.
     fn vote_of(&self, key: u8) -> Option<u8> {
         let server = self.servers.get(&key)?;
         let abstains =

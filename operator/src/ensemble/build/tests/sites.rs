@@ -1,4 +1,4 @@
-//! Tests the Kubernetes objects of a site.
+//! Tests the Kubernetes objects built for a site: the part of a multi-cluster ensemble that runs in one Kubernetes cluster.
 
 use super::*;
 use crate::fixtures::sites::{objects_of, valid_new_site};

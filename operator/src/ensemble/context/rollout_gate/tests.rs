@@ -37,7 +37,8 @@ fn only_one_ensemble_at_a_time_may_restart_pods_after_an_operator_upgrade() {
         gate.try_acquire(&b, &follower),
         Err(PermitHolder("default/a".to_owned()))
     );
-    // Neither the restart of an absent server nor a user's spec change needs the rollout permit.
+    // Only one ensemble at a time may roll out a new default image. That limit applies neither to restarting a server that is
+    // already down nor to a user's spec change.
     let absent = restart(RestartReason::OutdatedAndAbsent);
     assert_eq!(gate.try_acquire(&b, &absent), Ok(()));
     c.generation = Some(2);
@@ -52,7 +53,7 @@ fn only_one_ensemble_at_a_time_may_restart_pods_after_an_operator_upgrade() {
     assert_eq!(gate.try_acquire(&c, &follower), Ok(()));
 }
 
-/// Whether the ensemble `b` may start its rollout after the gate has observed `a`.
+/// Whether the ensemble `b` may start its rollout after the gate has seen the pods of ensemble `a` in the state `observed`.
 fn is_free_after(gate: &RolloutGate, observed: &Observed) -> bool {
     let [a, b] = ["a", "b"].map(named);
     gate.observe(&a, a.generation, false);
