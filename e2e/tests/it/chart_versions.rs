@@ -15,7 +15,8 @@ fn chart_versions(root: &Path, chart: &str) -> Result<[Value; 2]> {
     Ok([field("version")?, field("appVersion")?])
 }
 
-/// `appVersion` is the default tag of the images. If a release had the same `appVersion`, `helm upgrade` would replace no pod.
+/// `appVersion` is the default image tag. If it equaled that of an earlier release, `helm upgrade` from that
+/// release would replace no pod.
 #[test]
 fn charts_and_their_default_images_have_other_versions_than_in_each_release() -> Result<()> {
     for chart in ["quorate-operator", "quorate-ensemble"] {

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use quorate_testkit::shell;
 
-/// The verdict for an object of generation 2 with this spec and status.
+/// Runs the Argo CD health script on an object of generation 2 with this spec and status, and returns `STATUS: MESSAGE`.
 fn health(spec: &str, status: &str) -> String {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/argocd/health.lua");
     let program = format!(

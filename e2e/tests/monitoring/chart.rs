@@ -25,7 +25,7 @@ fn rendered_manifests_match_committed_files() {
     }
 }
 
-/// Everything of the kinds of other projects is off unless it is asked for.
+/// Resources for the Prometheus Operator and Grafana are rendered only if the values enable them.
 #[test]
 fn default_render_has_no_prometheus_operator_or_grafana_resources() {
     let plain = render(helm(), &[]).unwrap();
@@ -34,7 +34,7 @@ fn default_render_has_no_prometheus_operator_or_grafana_resources() {
     }
 }
 
-/// `helm upgrade --reuse-values` brings the values of the release before, which lack what is newer.
+/// `helm upgrade --reuse-values` passes the previous release's values, which lack the newer keys. The chart must still render.
 #[test]
 fn chart_renders_with_reused_values_of_older_release() {
     let newer = "replicas=null,watchNamespaces=null,traces=null,monitoring=null,certificates=null";

@@ -42,7 +42,7 @@ fn dashboards_have_unique_ids_and_use_datasource_variable() {
     }
 }
 
-/// Each query of a dashboard of ensembles is for the one that is chosen.
+/// Every panel query of the per-ensemble dashboards must filter by the namespace and ensemble that the user has selected.
 #[test]
 fn dashboard_queries_filter_by_selected_namespace_and_ensemble() {
     for name in ["ensemble.json", "member.json", "zones.json"] {

@@ -9,7 +9,8 @@ use crate::{helm, succeeds};
 
 #[test]
 fn chart_version_with_digest_suffix_renders_valid_kubernetes_labels() {
-    // The second label is truncated right after the `+`, and the third before it.
+    // The `helm.sh/chart` label is truncated to 63 characters. The two long versions put the cut right after
+    // the `+`, and before it.
     let long = |length| format!("0.3.0-{}+4fda46fd8c4e", "a".repeat(length));
     for version in ["0.3.0+4fda46fd8c4e".to_owned(), long(39), long(60)] {
         for chart in ["quorate-operator", "quorate-ensemble"] {

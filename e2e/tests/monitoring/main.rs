@@ -18,13 +18,13 @@ use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 use quorate_testkit::tools::clients;
 
-/// Helm; the first who asks brings it.
+/// Returns the path of Helm. The first call installs it if it is missing.
 fn helm() -> &'static PathBuf {
     static FOUND: OnceLock<PathBuf> = OnceLock::new();
     FOUND.get_or_init(|| clients::helm(&Progress::default()).expect("helm"))
 }
 
-/// promtool; the first who asks brings it.
+/// Returns a promtool command. The first call installs promtool if it is missing.
 fn promtool() -> Command {
     static FOUND: OnceLock<PathBuf> = OnceLock::new();
     let program =
@@ -32,7 +32,7 @@ fn promtool() -> Command {
     Command::new(program)
 }
 
-/// Runs a command that has to succeed, and shows all that it wrote when it does not.
+/// Runs a command, and panics with its stdout and stderr if it fails.
 fn succeeds(command: &mut Command) {
     let output = command.output().expect("a program");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -44,7 +44,7 @@ fn succeeds(command: &mut Command) {
     );
 }
 
-/// The errors of a command that has to fail.
+/// Runs a command that must fail, and returns its error message.
 fn refused(command: &mut Command) -> String {
     shell::run(command).expect_err("accepted").to_string()
 }

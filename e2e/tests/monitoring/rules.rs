@@ -15,7 +15,7 @@ use crate::{promtool, succeeds};
 #[test]
 fn rules_and_prometheus_config_pass_promtool_check() {
     succeeds(promtool().args(["check", "rules"]).arg(file(RULES)));
-    // Debian's promtool is built without Kubernetes: for it the pods are addresses.
+    // Debian's promtool is built without Kubernetes service discovery, so replace that section with a static target.
     let mut configuration = text(PROMETHEUS).unwrap();
     while let Some((before, rest)) = configuration.split_once("    kubernetes_sd_configs:\n") {
         let (found, after) = rest.split_once("    relabel_configs:\n").unwrap();
@@ -59,7 +59,7 @@ struct ExpectedAlert {
     exp_labels: std::collections::BTreeMap<String, String>,
 }
 
-/// Every alert has a file of tests: one fires for each severity, and one is silent throughout.
+/// Every alert must have a promtool test file, with a case that fires for each severity and a case that never fires.
 #[test]
 fn each_alert_has_firing_and_silent_rule_tests() {
     let mut of = std::collections::BTreeMap::<String, BTreeSet<String>>::new();
@@ -97,7 +97,7 @@ fn each_alert_has_firing_and_silent_rule_tests() {
     }
 }
 
-/// What people and programs rely on: every alert says what, where and what to do.
+/// Every alert must have a summary, a description and a link to its own runbook.
 #[test]
 fn each_alert_has_summary_description_and_runbook_url() {
     for rule in rules().unwrap() {
@@ -111,7 +111,7 @@ fn each_alert_has_summary_description_and_runbook_url() {
     }
 }
 
-/// Rules and dashboards ask for metrics that are served, and the list of these has no others.
+/// Every metric that a rule or dashboard queries must be in the list of exported metrics, and every listed metric must be queried.
 #[test]
 fn rules_and_dashboards_query_exactly_the_listed_metrics() {
     let mut known = BTreeSet::new();
@@ -151,7 +151,7 @@ fn rules_and_dashboards_query_exactly_the_listed_metrics() {
     assert_eq!(known, asked, "{METRICS} has names that nobody asks for");
 }
 
-/// Each query of a dashboard is one that Prometheus can parse.
+/// Every PromQL query of the rules and dashboards must parse. To check that, promtool gets each as a recording rule.
 #[test]
 fn every_query_parses_with_promtool() {
     let rules: Vec<_> = expressions()
@@ -165,7 +165,7 @@ fn every_query_parses_with_promtool() {
         .collect();
     assert!(rules.len() > 100, "{} queries", rules.len());
     let file = tempfile::NamedTempFile::new().unwrap();
-    // JSON is YAML.
+    // Write the rule file as JSON, which promtool accepts because JSON is valid YAML.
     let text = serde_json::json!({"groups": [{"name": "queries", "rules": rules}]});
     fs::write(file.path(), text.to_string()).unwrap();
     succeeds(promtool().args(["check", "rules"]).arg(file.path()));

@@ -93,7 +93,7 @@ impl Session {
         self.ledger.problems.push(text);
     }
 
-    /// Reads with a watch, writes, and expects one event before the reply.
+    /// Sets a watch on the session's znode and writes to it. Exactly one watch event must arrive, before the write's reply.
     fn write(&mut self) -> Result<(), Failure> {
         let (_, stat) = self.client.get(&self.path, true)?;
         if let Some(version) = self.version.filter(|v| *v != stat.version) {

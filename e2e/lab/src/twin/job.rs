@@ -32,7 +32,7 @@ pub struct Plan {
     pub seed: u64,
     /// Number of differences after which to stop.
     pub differences: usize,
-    /// Whether Quorate runs with Keeper's extensions.
+    /// Whether Quorate runs with ClickHouse Keeper's protocol extensions enabled.
     pub keeper_extensions: bool,
 }
 

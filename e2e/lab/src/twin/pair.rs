@@ -104,7 +104,8 @@ impl Pair {
         }
         for side in &mut self.sides {
             let ended = side.end();
-            // Ignore a failed cleanup if the script may have killed servers: on purpose, or through a difference between them.
+            // Closing the sessions may fail if servers are down. Ignore that after a quorum loss, and after any difference between
+            // the implementations, which may be a crash.
             let deadly = |line: &Line| line.step == Step::LoseQuorum || line.differs.is_some();
             if found.is_none() && !lines.iter().any(deadly) {
                 ended?;

@@ -386,10 +386,10 @@ impl ScriptGenerator {
             op::RECONFIG => ops::reconfig((), "3", (), -1),
             // Wrap the check in a multi, because a standalone check closes the connection.
             op::CHECK => ops::multi(vec![ops::check(self.path(), self.version())]),
-            // Send a ping instead. Only Apache assigns a zxid to this request (docs/reference/differences.md), so all
-            // later zxids would differ.
+            // Replace `createSession` with a ping. Only Apache assigns a zxid to that request (docs/reference/differences.md), so
+            // all later zxids would differ.
             op::CREATE_SESSION => ops::ping(),
-            // Send a ping instead, because an Apache ensemble is unreliable after an unknown operation.
+            // In an ensemble, replace an unknown operation with a ping, because Apache is unreliable after it has received one.
             _ if self.ensemble => ops::ping(),
             op => ops::unknown(op),
         }
@@ -404,8 +404,8 @@ impl ScriptGenerator {
             8 => 4,
             _ => self.pick(&[5, 6, 7, -1]),
         };
-        // Avoid ephemeral flags. Apache treats such a container as ephemeral until it is applied, so the result of
-        // creating a child depends on timing.
+        // Never give `createContainer` an ephemeral flag. Apache treats such a znode as ephemeral until the create is applied, so
+        // whether a child can be created would depend on timing.
         let flags = if op == op::CREATE_CONTAINER && matches!(flags, 1 | 3) {
             flags - 1
         } else {
@@ -434,8 +434,8 @@ impl ScriptGenerator {
         request
     }
 
-    /// Returns a random operation for a multi. In an ensemble its ACL never has a null: Apache then fails before it
-    /// assigns a zxid, and never replies.
+    /// Returns a random operation for a multi. Only a standalone server gets null ACLs: on those, an Apache ensemble fails before
+    /// it assigns a zxid, and never replies.
     fn in_multi(&mut self) -> Request {
         let mut request = self.any_in_multi();
         if let Some(field @ Field::Acl(_)) = request.fields.get_mut(2) {

@@ -33,11 +33,11 @@ pub type Field = (&'static str, Value);
 pub struct Normalizer {
     /// The zxid at the start of the script, to which all other zxids are relative.
     pub base: i64,
-    /// The earliest valid timestamp, in milliseconds.
+    /// The servers' start time in milliseconds. An earlier timestamp in a reply is invalid.
     earliest: i64,
     sessions: Vec<i64>,
     times: HashMap<i64, i64>,
-    /// Strings that contain ports, and their placeholders.
+    /// Pairs of a string that contains a server's port and the placeholder that replaces it in responses.
     ports: Vec<(String, String)>,
 }
 
@@ -52,7 +52,7 @@ impl Normalizer {
         }
     }
 
-    /// Prepares for a new script: sets the zxid to which others are relative, and forgets the session ids.
+    /// Prepares for a new script: zxids are recorded relative to `base` from now on, and the session ids seen so far are forgotten.
     pub fn rebase(&mut self, base: i64) {
         self.base = base;
         self.sessions.clear();
@@ -88,8 +88,8 @@ impl Normalizer {
         }
     }
 
-    /// Normalizes a timestamp to a placeholder that tells whether it matches the earlier timestamps of the same zxid.
-    /// The first zxid of an epoch is exempt, because each server sets the config znode's time from its own clock.
+    /// Replaces a timestamp with a placeholder that says whether it equals the first timestamp seen for `zxid`. The first zxid of
+    /// an epoch always counts as equal, because each server stamps the config znode with its own clock.
     fn time(&mut self, zxid: i64, time: i64) -> Value {
         if time == 0 {
             return Value::Number(0);

@@ -176,7 +176,7 @@ impl From<Vec<String>> for Paths {
     }
 }
 
-/// The values, specific to one script run on one side, that are needed to encode a request.
+/// The context for encoding a request: the path prefix and the base zxid of the current script run.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame<'a> {
     /// The path prefix that replaces `@` in strings.

@@ -38,7 +38,7 @@ pub struct ConnectParams {
     pub timeout: i32,
     /// The session to create or resume.
     pub session: Session,
-    /// The password's length for a new session; `None` is null.
+    /// The length of the password field in a request for a new session. `None` sends a null password.
     pub password: Option<usize>,
     /// The trailing `readOnly` flag. `None` omits it, as old clients do.
     pub read_only: Option<bool>,
@@ -66,7 +66,7 @@ impl Default for ConnectParams {
 /// One step of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Connects and requests a session, which is stored under the connection's number.
+    /// Opens the connection with this number, and sends a connect request. Later steps refer to the session by the same number.
     Open(u8, ConnectTarget, ConnectParams),
     /// Opens a TCP connection without sending anything.
     Tcp(u8, ConnectTarget),
@@ -125,7 +125,7 @@ impl Step {
 pub struct Line {
     /// The step to execute.
     pub step: Step,
-    /// The intentional difference between the two responses.
+    /// The intentional difference between Apache's and Quorate's responses to this step, if there is one.
     pub differs: Option<ExpectedDifference>,
 }
 

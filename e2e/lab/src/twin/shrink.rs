@@ -19,7 +19,7 @@ pub struct ShrunkScript {
     pub difference: Difference,
 }
 
-/// Runs steps that expect no intentional difference, and returns the first difference.
+/// Runs `steps` on both sets of servers, and returns the first difference in their responses, even an intentional one.
 ///
 /// # Errors
 /// When a server cannot be reached.

@@ -40,7 +40,8 @@ const STABLE_TIME: Duration = Duration::from_millis(300);
 /// Lengths of a connect response, without and with the trailing `readOnly` flag.
 const GREETING_LENGTHS: [usize; 2] = [36, 37];
 
-/// Markers for the barrier pings and syncs that this module inserts. No real operation uses these values.
+/// Pseudo operation codes of the pings and syncs that this module appends to a step to learn when all replies have arrived. No real
+/// operation uses these values.
 const BARRIER: i32 = i32::MAX;
 const BARRIER_SYNC: i32 = i32::MAX - 1;
 const UNTIL_XID: i32 = 0x7fff_fff1;
@@ -67,7 +68,7 @@ pub struct Side {
     addresses: BTreeMap<ConnectTarget, SocketAddr>,
     ensemble: bool,
     prefix: String,
-    /// Normalizes the responses of this side.
+    /// Replaces the run-specific values in these servers' responses, such as session ids and timestamps, with placeholders.
     pub normalizer: Normalizer,
     /// The newest zxid that any server has reported, relative to the start of the script.
     newest: i64,
@@ -76,7 +77,7 @@ pub struct Side {
 }
 
 impl Side {
-    /// Creates a side for the servers at `addresses`, without connections.
+    /// Creates the script executor for one of the two compared sets of servers, at `addresses`. Opens no connection yet.
     #[must_use]
     pub fn new(
         addresses: BTreeMap<ConnectTarget, SocketAddr>,
@@ -243,7 +244,8 @@ impl Side {
         conn.link.send(&bytes);
     }
 
-    /// Second phase of a step: reads the responses on its own connection, and pings the other connections to flush their events.
+    /// Second phase of a script step: reads the responses on the step's connection, and pings the other
+    /// connections to flush their watch events.
     ///
     /// # Errors
     /// When a server cannot be reached.
@@ -289,7 +291,8 @@ impl Side {
         Ok(out)
     }
 
-    /// Last phase of a step: reads the events and closes on the other connections into `out`.
+    /// Last phase of a script step: records in `out` the watch events and disconnects that the step has
+    /// caused on other connections.
     ///
     /// # Errors
     /// Fails on an I/O error, or if a server does not catch up in time.
@@ -366,7 +369,7 @@ impl Side {
                     out.push((number, TranscriptEntry::Silence));
                     break;
                 }
-                // The server has not closed the connection, so send a barrier ping, which it must answer.
+                // The server has not closed the connection, so send a ping. Its reply marks the end of this step's responses.
                 FrameReadResult::Silence if conn.greeted => {
                     let bytes = conn.barrier(false);
                     conn.link.send(&bytes);

@@ -1,4 +1,4 @@
-//! The transcript of everything received from one side of the twin test, in a form that can be compared and printed.
+//! The transcript of everything received from one of the two compared sets of servers, in a form that can be compared and printed.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ pub enum TranscriptEntry {
     Closed(Vec<u8>),
     /// Nothing arrived before the timeout.
     Silence,
-    /// The last transaction that the server has applied.
+    /// The zxid of the last transaction that the server has applied, from its reply to the ping that ends a step.
     Applied(Value),
     /// A plain-text response.
     Text(Vec<u8>),
@@ -54,8 +54,8 @@ impl TranscriptEntry {
 /// A sequence of transcript entries, each with its connection number.
 pub type Transcript = Vec<(u8, TranscriptEntry)>;
 
-/// Sorts the watch events of each session close, because its ephemeral znodes are deleted in no defined order. The
-/// events of other transactions, recognized by the zxid in a write's reply, keep their order.
+/// Sorts the watch events that a session's close triggers, because its ephemeral znodes are deleted in no defined order. An event
+/// whose zxid appears in the reply to a write comes from that write, and keeps its position.
 pub(super) fn sort_closes(out: &mut Transcript) {
     let first = |item: &TranscriptEntry| {
         let TranscriptEntry::Event(fields) = item else {

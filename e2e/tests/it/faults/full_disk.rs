@@ -1,4 +1,4 @@
-//! Tests full disks: the servers refuse growth, keep running, and resume by themselves.
+//! Tests full disks: the servers must refuse writes that add data, keep running, and recover by themselves once space is free.
 
 use std::ffi::CString;
 use std::fs::{self, File};
@@ -64,7 +64,7 @@ impl Drop for SmallDisk {
 
 /// Running servers, each on its own small disk.
 struct SmallEnsemble {
-    // Dropped first, because a mount point cannot be removed.
+    // Declared first, so that the disks are unmounted before the ensemble's directory is removed.
     disks: Vec<SmallDisk>,
     ensemble: Ensemble,
 }
@@ -100,7 +100,8 @@ impl SmallEnsemble {
         Ok(self.ensemble.server(1)?.client_address())
     }
 
-    /// Checks that no server has exited, starts the stopped ones, and checks that all are usable after `step`.
+    /// Checks that no server has exited by itself, restarts those that the test has stopped, and checks that all are usable. `step`
+    /// names the test phase in errors.
     fn check(&mut self, step: &'static str) -> Result<()> {
         check_running(&mut self.ensemble).context(step)?;
         self.ensemble.start_all()?;

@@ -92,7 +92,7 @@ fn corrupt_snapshot_without_logs_fails_startup_with_file_and_offset_in_error() -
     let middle = bytes.len() / 2;
     *bytes.get_mut(middle).context("an empty snapshot")? ^= 0x40;
     fs::write(&newest, bytes)?;
-    // Remove the logs, or the server would recover from an older snapshot.
+    // Remove the transaction logs. With them, the server would recover from an older snapshot instead of refusing to start.
     for file in files(server, "log.")? {
         fs::remove_file(file)?;
     }

@@ -1,4 +1,4 @@
-//! Tests that the procedures of ZooKeeper's administrators work.
+//! Tests that common ZooKeeper administration procedures have the same results on Quorate as on Apache.
 
 use anyhow::Result;
 use quorate_lab::runbooks::{self, Plan};

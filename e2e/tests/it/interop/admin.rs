@@ -103,7 +103,7 @@ pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
 fn shape(answer: &str) -> Vec<String> {
     let mut out = Vec::new();
     for line in answer.split('\n') {
-        // The rest of these lines is a directory path or build information, so compare only their prefix.
+        // Lines with one of these prefixes end in a directory path or build information, so compare only the prefix.
         let head = ["dataDir=", "dataLogDir=", "Zookeeper version:"];
         if let Some(head) = head.into_iter().find(|head| line.starts_with(head)) {
             out.push(head.to_owned());

@@ -72,7 +72,8 @@ fn member_with_apaches_unfinished_snapshot_newer_than_its_log_is_synchronized() 
     assert_eq!(alarms::set_aside(&ensemble)?.len(), 1);
     alarms::check_none(&ensemble)?;
 
-    // The same log message counts as a false alarm if the harness does not know that Apache left the snapshot unfinished.
+    // The log check tolerates the message about the damaged snapshot only because Apache is known to have left that file
+    // unfinished. Without that knowledge, the check must fail.
     ensemble.server(follower)?.unfinished_snapshots.clear();
     assert!(alarms::check_none(&ensemble).is_err());
     Ok(())

@@ -261,7 +261,7 @@ impl PodFixture {
         }
         for id in 1..=3 {
             let (code, answer) = self.pod(id)?.form(ENSEMBLE)?;
-            // Server 3 may answer 409, because it may already follow the two others.
+            // Server 3 may refuse the bootstrap with 409, because it may already have joined the quorum of servers 1 and 2.
             ensure!(code == 200 && field(&answer, "formed") == true || id == 3 && code == 409);
         }
         self.wait_serving(&[1, 2, 3])?;
@@ -393,7 +393,7 @@ fn ensemble_keeps_data_through_bootstrap_join_leave_and_disk_loss() -> Result<()
     fixture.kill(&[1])?;
     fixture.wait_serving(&[3, 4])?;
     fixture.write(3, "/without-1")?;
-    // One of three voters and a non-member that is joining must not form a quorum.
+    // Killing server 4 leaves one voter of three (server 3) and the removed server 2. These two must not form a quorum.
     fixture.kill(&[4])?;
     fixture.wait_ended(&[2, 3])?;
     fixture.watch_idle(&[2, 3], WATCHED)

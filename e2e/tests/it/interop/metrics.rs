@@ -24,7 +24,7 @@ fn is_absent(name: &str) -> bool {
     .any(|set| name.ends_with(set) && name != "quorum_ack_latency")
 }
 
-/// The per-namespace metric sets that are reported from startup.
+/// The name suffixes of the per-namespace metrics that a server reports from startup. A namespace is a top-level znode.
 const NAMESPACE_SETS: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
 
 /// Adds the metric names in a `mntr` response to `names`, in their Prometheus form: the lines of a summary share one name.

@@ -1,4 +1,5 @@
-//! Tests moving the votes of an Apache ensemble with static membership to Quorate servers at different addresses.
+//! Tests the migration of an Apache ensemble with static membership: Quorate servers at different addresses
+//! take over the Apache servers' votes.
 
 use std::time::Duration;
 
@@ -107,7 +108,7 @@ fn voters_migrate_from_apache_to_quorate_and_back_without_losing_sessions_or_wri
 #[test]
 fn new_server_is_refused_vote_if_old_ensemble_has_unlisted_voter() -> Result<()> {
     let mut old = Ensemble::configured(&[Kind::Quorate; 4], &Settings::default())?;
-    // Start only servers 1 to 3, because the new servers can only find a leader that is in their list.
+    // Leave server 4 down so that it cannot become the leader. The new servers list only servers 1 to 3, and would not find it.
     for id in 1..=3 {
         old.server(id)?.start()?;
     }

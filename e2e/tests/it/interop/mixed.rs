@@ -11,8 +11,8 @@ use rustix::process::Signal;
 
 use super::{LIMIT, equal_trees, write_some};
 
-/// Starts a mixed ensemble in which server 3 leads: of two servers with equal histories the higher
-/// id wins, and neither has a quorum without the other. Server 2 joins them.
+/// Starts a mixed ensemble with server 3 as the leader. Servers 1 and 3 start first, and with equal histories the higher id wins
+/// their election. Server 2 joins afterwards.
 fn start_with_leader_3(kinds: &[Kind], settings: &Settings) -> Result<Ensemble> {
     let mut ensemble = Ensemble::configured(kinds, settings)?;
     for id in [1, 3] {
@@ -64,8 +64,8 @@ fn quorate_follows_apache_leaders() -> Result<()> {
     mixed(&[Kind::Quorate, Kind::Apache, Kind::Apache], Kind::Apache)
 }
 
-/// The leader counts the frozen follower in its quorum until `syncLimit` expires, so the restarted follower sends its
-/// votes long before the leader joins the election.
+/// The leader counts the frozen follower in its quorum until `syncLimit` expires, so the restarted follower sends its votes long
+/// before the leader joins the election. The election must still complete.
 #[test]
 fn restarted_apache_follower_gets_a_leader_while_the_other_is_frozen() -> Result<()> {
     let settings = Settings {

@@ -47,14 +47,15 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
         server.move_to(Ipv4Addr::new(127, 0, 0, server.id));
         server.observer = server.id > VOTERS;
     })?;
-    // Start two voters first, so that the last voter leads: with equal histories, the higher id wins.
+    // Start only two voters at first, so that the voter with the highest id leads: with equal histories, the higher id wins.
     for id in [1, VOTERS] {
         ensemble.server(id)?.start()?;
     }
     ensemble.leader()?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    // Apache's observer masters cannot confirm a session lease, so the Quorate observer connects to a Quorate leader instead.
+    // If a Quorate server leads, the followers are Apache servers, which cannot confirm the leases on which Quorate's sessions
+    // rely. The Quorate observer then syncs from the leader instead of a follower.
     let at_leader = u32::from(leads == Kind::Quorate);
     let leader = wait_learners(&mut ensemble, 2, &[at_leader])?;
     let kind = ensemble.server(leader)?.kind;
@@ -78,9 +79,10 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
             "another leads"
         );
     }
-    // Kill the leader too, which ends the role of every observer master.
+    // Kill the leader too. The followers then stop serving their observers until a new leader is elected.
     ensemble.server(leader)?.kill()?;
-    // The Quorate observer connects to the leader if the only observer master does not serve yet, or is an Apache server.
+    // Accept both cases: the Quorate observer syncs from the remaining follower, or from the new leader if that follower is an
+    // Apache server or does not serve yet.
     let next = wait_learners(&mut ensemble, 1, &[0, 1])?;
     let server = ensemble.servers.last().context("no server")?;
     write_again(server.client_address(), "/last")?;

@@ -89,8 +89,8 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
     cycle_leaders(&mut ensemble, "renewed")
 }
 
-/// Applies each settings change in `steps` with a rolling restart that begins with server `first`. Without an Apache
-/// server, each server is made the leader before its restart if `as_leader` is set, and otherwise a follower.
+/// Applies each of `steps` with a rolling restart that begins with server `first`. If all servers are Quorate, leadership is moved
+/// before each restart: to the restarting server if `as_leader` is set, and otherwise away from it.
 fn roll_out(kinds: [Kind; 3], steps: &[Settings], first: u8, as_leader: bool) -> Result<()> {
     let mut ensemble = Ensemble::configured(&kinds, &Settings::default())?;
     ensemble.start_all()?;

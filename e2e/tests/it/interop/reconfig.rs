@@ -218,7 +218,7 @@ fn quorate_server_joins_apache_ensemble_and_survives_leader_loss() -> Result<()>
     joins_and_outlives_the_leader(Kind::Apache, Kind::Quorate)
 }
 
-/// A short form of the reconfiguration matrix. `quorate-e2e reconfig-matrix` runs all of it.
+/// Runs a subset of the reconfiguration cases. `quorate-e2e reconfig-matrix` runs all of them.
 #[test]
 fn ensemble_grows_from_one_to_five_and_shrinks_back_despite_leader_losses() -> Result<()> {
     for (mix, losses) in [("qqqqq", 1), ("aqaqa", 0)] {

@@ -22,7 +22,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
         "/commands/icfg",
         "/commands/watches",
     ] {
-        // The root's open ACL grants access to everyone, but that must not count as a login.
+        // Missing or invalid credentials must be rejected, although the root znode's open ACL grants access to everyone.
         for (who, expected) in [
             (None, 401),
             (Some("digest me:invented"), 403),

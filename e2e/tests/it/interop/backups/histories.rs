@@ -23,12 +23,12 @@ const MANY: usize = 650;
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// The backed-up server is down for this many writes, optionally followed by an election.
+    /// The server that is being backed up goes down and misses `writes` writes. If `election` is set, an election follows.
     Absence {
         writes: usize,
         election: bool,
     },
-    /// The leader logs a proposal that no follower receives, then misses this many writes of the next leader.
+    /// The leader logs a proposal that no follower receives, and is deposed. It then misses `writes` writes of the next leader.
     Deposition {
         writes: usize,
     },

@@ -37,8 +37,8 @@ fn large_server(megabytes: usize) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// Takes backups until the first snapshot expires. Checks that the expired point is refused, and that
-/// the latest state restores exactly.
+/// Takes backups until the first snapshot expires. Then checks that a restore to the first backup is refused, and that the latest
+/// state is restored exactly.
 fn round_trip(
     backup: &Backup,
     ensemble: &mut Ensemble,
@@ -153,7 +153,7 @@ fn backup_round_trips_through_s3_with_object_lock_over_slow_interrupted_link() -
     up.rate.store(8 << 20, Relaxed);
     up.breaks_every.store(21 << 20, Relaxed);
     down.breaks_every.store(5 << 20, Relaxed);
-    // Slow down the restore too. The object store client's own retries end after three broken
+    // Slow down the restore too, so that it cannot rely on the object store client's built-in retries. These end after three broken
     // connections, or at the first break after 30 s.
     let slow_down = || down.rate.store(700_000, Relaxed);
     round_trip(&minio.backup(&link), &mut large_server(27)?, slow_down)?;

@@ -1,4 +1,4 @@
-//! Tests the ClickHouse features that reach Keeper's other operations, and checks which opcodes they send.
+//! Tests ClickHouse's `S3Queue` and Kafka engines and its transactions against Quorate, and checks which opcodes they send.
 
 use std::fs;
 use std::process::Command;
@@ -134,8 +134,8 @@ fn transactions_commit_roll_back_and_trim_their_log() -> Result<()> {
         ])?;
     }
 
-    // ClickHouse trims the log up to each replica's tail pointer, guarded by a checkStat of its lock. Unlike a ClickHouse
-    // server, chdb never advances its pointer.
+    // ClickHouse trims its transaction log up to the position (tail pointer) that each replica publishes, using a checkStat of the
+    // replica's lock. The embedded ClickHouse (chdb) never advances its pointer, so advance it here.
     let log = children(&ensemble, "/clickhouse/txn/log")?;
     let [.., first_commit, last_commit] = log.as_slice() else {
         bail!("the log is {log:?}");

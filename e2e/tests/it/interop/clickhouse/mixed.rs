@@ -18,12 +18,14 @@ use crate::binaries;
 #[test]
 fn kazoo_curator_java_and_clickhouse_clients_share_one_server_without_failures() -> Result<()> {
     let ensemble = start_ensemble(&settings())?;
-    // All clients share one server, which must choose the dialect for each connection.
+    // All clients share one server, which must tell for each connection whether the client speaks ZooKeeper's protocol or
+    // ClickHouse Keeper's variant.
     let server = ensemble.addresses()[0];
     let connect = server.to_string();
     let mut clickhouse = ClickHouse::start(&[server], "")?;
     let lockers = Program::start(programs::kazoo_and_curator_locking()?, &connect, 2)?;
-    // These client programs include the Java client's check of a multiRead with a missing znode.
+    // Run the other clients' test programs during ClickHouse's load. The Java program checks that a multiRead of a missing znode
+    // still gets ZooKeeper's reply.
     let others = |_: &Load| programs::run_all(binaries(), &connect).map(drop);
     let outcome = Load::during(&mut clickhouse, "beside", Round::Everything, others)?;
     ensure!(outcome.failures.is_empty(), "{outcome}");
@@ -73,7 +75,7 @@ fn apache_observer_applies_keeper_writes_and_apache_restarts_from_their_log() ->
     let mut clickhouse = ClickHouse::start(&[recorder.address], "")?;
     use_tables(&mut clickhouse, &ensemble, "dropped")?;
     fill_map(&mut clickhouse, "kept")?;
-    // The deletes of this subtree nearly fill the largest transaction that Apache accepts.
+    // With names of 2290 bytes, the recursive delete of the table nearly fills the largest transaction that Apache accepts.
     let requests = drop_large_table(&mut clickhouse, &ensemble, 2290)?;
     ensure!(requests < 100, "the removal took {requests} requests");
     recorder.expect("the tables", &["14/502", "22/3", "22/4", "503"])?;

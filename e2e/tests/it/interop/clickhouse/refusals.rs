@@ -39,7 +39,7 @@ fn requests_over_size_or_quota_limits_fail_without_ending_clickhouse_session() -
         |from, rows| format!("INSERT INTO m SELECT number, '' FROM numbers({from}, {rows})");
     clickhouse.run(&[&create_map("m"), &insert(0, 100)])?;
 
-    // An insert looks up all of its keys in one multiRead.
+    // An insert looks up all of its keys in one multiRead, so 101 rows exceed `multiRead.maxOps`.
     expect_error(clickhouse, &insert(100, 101), BAD_ARGUMENTS)?;
 
     let large = "INSERT INTO m SELECT number, repeat('x', 500000) FROM numbers(1000, 3)";
@@ -60,7 +60,8 @@ fn a_subtree_too_large_for_one_transaction_is_removed_in_batches() -> Result<()>
     let ensemble = start_ensemble(&settings())?;
     let mut clickhouse = ClickHouse::start(&ensemble.addresses(), "")?;
     let small = drop_large_table(&mut clickhouse, &ensemble, 10)?;
-    // The paths exceed the 2 MiB of a transaction. After the refusal, ClickHouse lists each znode.
+    // With names of 2500 bytes, the recursive delete exceeds the 2 MiB limit of a transaction. The server refuses it, and
+    // ClickHouse falls back to listing each znode.
     let large = drop_large_table(&mut clickhouse, &ensemble, 2500)?;
     ensure!(small < 100 && large > 900, "{small} and {large} requests");
     expect_sessions(&mut clickhouse, 1)

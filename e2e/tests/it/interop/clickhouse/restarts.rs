@@ -12,7 +12,8 @@ use super::{
     start_ensemble, wait_for_writes_flag,
 };
 
-/// Kills the leader once for each handshake variant, while ClickHouse is connected to the server `choose(leader)`.
+/// Kills the leader once for each variant of ClickHouse's handshake (with and without compression and 64-bit xids). `choose` maps
+/// the leader's id to the server that ClickHouse is connected to.
 fn kill_leaders(choose: fn(u8) -> u8, check: fn(&Ensemble, &Outcome) -> Result<()>) -> Result<()> {
     let mut ensemble = start_ensemble(&settings())?;
     for (number, (name, handshake)) in HANDSHAKES.into_iter().enumerate() {

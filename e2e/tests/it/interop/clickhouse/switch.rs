@@ -19,7 +19,8 @@ use super::{
 /// The digest user and password of ClickHouse.
 const LOGIN: &str = "clickhouse:secret";
 
-/// Runs `scenario` on a new ensemble of `servers` without the extensions, and on another with them.
+/// Runs `scenario` twice, each time on a new ensemble of `servers` servers: with ClickHouse Keeper's protocol
+/// extensions off, then on.
 fn off_and_on(servers: usize, scenario: impl Fn(&Ensemble) -> Result<()>) -> Result<()> {
     scenario(&Ensemble::start(
         Kind::Quorate,
@@ -171,9 +172,9 @@ fn tables_work_below_acl_restricted_ancestors_with_extensions_off_and_on() -> Re
             "CREATE TABLE t (k UInt64) ENGINE = ReplicatedMergeTree('{table}', 'a') ORDER BY k"
         ))?;
 
-        // The first client sends no pings, so its session may have expired while ClickHouse started.
+        // Log in again: the test's earlier client sends no pings, so its session may have expired while ClickHouse started.
         let mut admin = log_in()?;
-        // Deleting a node needs no permission on the node itself.
+        // Add a read-only znode below the table. `DROP TABLE` must still remove it, because a delete checks only the parent's ACL.
         let note = admin.create(&format!("{table}/note"), b"", PERSISTENT)?;
         restrict(&mut admin, &note, perms::READ)?;
         clickhouse.run(&["DROP TABLE t SYNC", "DROP TABLE m SYNC"])?;

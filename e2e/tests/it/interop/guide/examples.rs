@@ -54,7 +54,7 @@ pub(super) struct ConfigExample {
     pub(super) apache: Option<Outcome>,
     /// Queries for both servers, each with a substring that the response must contain.
     pub(super) answers: &'static [(ProbeQuery, &'static str)],
-    /// Substrings of the expected warnings: some of Apache's, and all of Quorate's about the configuration file.
+    /// Substrings of the warnings that Apache and Quorate must log. Quorate must log no other warning about `zoo.cfg`.
     pub(super) warnings: Warnings,
 }
 

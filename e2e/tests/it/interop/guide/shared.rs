@@ -17,7 +17,7 @@ use crate::interop::stores::keytool;
 /// The directory of the key stores in the guide's examples.
 const STORES: &str = "path/to";
 
-/// The guide's `keytool` commands, for a server on the host `zoo1`.
+/// The `keytool` commands from Apache's administrator's guide, for a server on the host `zoo1`.
 const STEPS: [&str; 3] = [
     "-genkeypair -alias zoo1 -keyalg RSA -keysize 2048 -dname cn=zoo1 -keypass password -keystore keystore.jks \
      -storepass password",

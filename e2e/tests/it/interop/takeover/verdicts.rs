@@ -1,4 +1,4 @@
-//! Tests that the verdict of `serve --check` agrees with what clients find after the replacement.
+//! Tests that `serve --check` reports a blocker exactly when replacing ZooKeeper with Quorate would affect clients.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
