@@ -67,8 +67,8 @@ pub(in crate::checks) fn primary_is_lost(context: &CheckContext<'_>) -> Result<S
 }
 
 /// Follows the disaster recovery guide with latency between the sites: a trial recovery, a forced promotion of the standby while
-/// the primary is partitioned, discarding the old primary's diverged writes, and a switchover back. Only the writes that `kubectl
-/// quorate export-diff` lists may be lost.
+/// the primary is partitioned, discarding the old primary's diverged writes, and a switchover back. Only the writes that
+/// `kubectl quorate export-diff` lists may be lost.
 pub(in crate::checks) fn drill_failover_failback(context: &CheckContext<'_>) -> Result<String> {
     with_sites(context, |east, west| {
         let _delays = [
