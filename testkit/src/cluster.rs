@@ -164,7 +164,7 @@ pub fn foreign_kubeconfig(layout: &Layout) -> Option<PathBuf> {
     match named.map(PathBuf::from) {
         Some(path) if path == local && path.is_file() => None,
         Some(path) if path != local && path != kind => Some(path),
-        // After `demo down`, the user's shell may still name the deleted kubeconfig of either cluster.
+        // Treat `KUBECONFIG` as unset if it names the local or the kind cluster's file, which `demo down` may have deleted.
         _ => kind.is_file().then_some(kind),
     }
 }

@@ -45,8 +45,8 @@ pub trait Behavior: Send + Sync + 'static {
     /// Whether `statfs` returns the size of the backing file system. Otherwise it returns zero blocks.
     const REPORTS_SPACE: bool;
 
-    /// The name of a file that a program writes through one descriptor while it fsyncs another. ext4 and XFS allow such
-    /// writes, but FUSE locks the inode during an fsync. So each lookup of this file returns a new inode, called an alias.
+    /// The name of a file whose writes must not wait for an fsync on another descriptor, as on ext4 and XFS. FUSE locks the inode
+    /// during an fsync, so each lookup of this file returns a new inode, called an alias.
     const ALIASED_FILE: Option<&str> = None;
 
     /// Runs before each access.

@@ -111,7 +111,7 @@ pub fn write_layers(
 
 /// The absolute paths and the contents of the loader and the shared libraries that `binary` needs.
 fn shared_libraries(binary: &Path) -> Result<Vec<(String, Vec<u8>)>> {
-    // Without Cargo's search path, `ldd` names the directories that the loader in the image searches.
+    // Remove the `LD_LIBRARY_PATH` that Cargo sets, so that `ldd` prints the paths at which the image's loader will look.
     let mut ldd = Command::new("ldd");
     let listing = shell::run(ldd.arg(binary).env_remove("LD_LIBRARY_PATH"))?;
     let paths = listing

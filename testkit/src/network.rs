@@ -158,7 +158,7 @@ impl Drop for Network {
                 drop(ip(&["link", "delete", &self.veth(server)]));
             }
         }
-        // Bridge A reserves the network's number, so it is removed last.
+        // Remove bridge A last: while it exists, no other test can take this network's number.
         for side in [Side::B, Side::A] {
             let name = bridge(self.number, side);
             if has_link(&name) {
@@ -180,7 +180,7 @@ fn remove_abandoned() -> Result<()> {
         };
         let alias = alias.trim();
         let id = alias.split(' ').next().unwrap_or_default().parse();
-        // A bridge without an owner in its alias is still being created.
+        // The bridge's interface alias names the process that owns it. A bridge without one is still being created.
         let Ok(id) = id else { continue };
         if owner(id).is_some_and(|owner| owner == alias) {
             continue;

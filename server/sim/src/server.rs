@@ -44,7 +44,7 @@ pub(crate) struct Process {
     pub contacts: Contacts,
     pub snapshots: Snapshots,
     pub vote_move: VoteMove,
-    /// Large reads that the core has handed off and that have not completed yet.
+    /// Pending reads that are too slow to run under the core's lock, and so run outside it on a snapshot of the tree.
     pub reads: VecDeque<Box<zk_core::LargeRead>>,
     /// The time of the earliest scheduled `Tick` event, if any.
     tick_at: Option<Us>,
@@ -60,7 +60,8 @@ pub(crate) struct Server {
     /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
     pub paused: bool,
-    /// Whether the log has ever been full, so that it may have taken the room of the next snapshot.
+    /// Whether the log has ever run out of space. The volume may then have no room for the next snapshot, so it is enlarged when
+    /// the faults end.
     pub had_full_log: bool,
     /// The end of the last pause.
     resumed_at: Us,
@@ -115,8 +116,9 @@ impl Server {
         self.choose_keeper_setting(cx);
         let config = settings::peer_config(cx, self.sid, self.incarnation, &self.fs);
         let mut policy = cx.params.storage.policy;
-        // An Apache member cannot tell a leader that it has lost its `acceptedEpoch`. It is safe only with
-        // `db.autocreate=false` in an existing ensemble, so only the runs that may lose writes use its default.
+        // An Apache server cannot tell a leader that it has lost its `acceptedEpoch`, so in an existing ensemble it is safe only
+        // with `db.autocreate=false`. Keep the default of true for it only before the first leader, or if the run may lose
+        // writes.
         policy.db_autocreate &= !config.like_apache
             || policy.vote_after_data_loss
             || cx.checks.may_fork
@@ -170,7 +172,8 @@ impl Server {
         self.schedule_mark_sync(cx);
         self.run(cx, |peer, now, out| peer.start(now, out))?;
         self.poll_space(cx)?;
-        // Like the operator, bootstrap the voters until the ensemble has had a leader.
+        // Without `db.autocreate`, an empty server votes only after `Input::Bootstrap`. Like the Kubernetes operator, send that
+        // to the initial voters until the ensemble has had a leader.
         if !policy.db_autocreate && cx.checks.counts.elections == 0 && self.sid <= cx.params.servers
         {
             self.run(cx, |peer, now, out| peer.handle(now, Input::Bootstrap, out))?;
@@ -268,8 +271,8 @@ impl Server {
         }
     }
 
-    /// Whether the process keeps `stream` open although it runs, has had time for its timers since any pause, and has
-    /// received a frame on it during the period `heard`.
+    /// Whether the client connection `stream` is still open and delivered a request during `heard`. False while the process is
+    /// paused or has only just resumed, because its timers cannot have closed the connection yet.
     pub(crate) fn keeps_open(&self, stream: StreamId, heard: &Range<Us>, now: Us) -> bool {
         let is_running = !self.paused && now > self.resumed_at + 1_000;
         let socket = self

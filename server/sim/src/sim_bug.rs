@@ -12,12 +12,13 @@ pub enum SimBug {
     FrozenTreeChanges,
     /// Lets the first change after a snapshot was taken leak into the snapshot.
     PageCopiedTooLate,
-    /// Lets the new server of a migration vote as soon as the old server is stopped.
+    /// Lets the new server of a migration vote as soon as the old server is stopped, without first committing a barrier write.
     VoteMovesWithoutBarrier,
-    /// Restarts the old server of a migration as soon as the new server has withdrawn its vote.
+    /// Restarts the old server of a migration as soon as the new server has withdrawn its vote, without first committing a
+    /// barrier write.
     VoteReturnsWithoutBarrier,
     /// Restores a backup with its sessions.
     RestoreKeepsSessions,
-    /// Restores a backup in the epoch after its own, which the lost ensemble may have used.
+    /// Restores a backup into the epoch right after the backup's last one, although the lost ensemble may have used that epoch.
     RestoreTakesNextEpoch,
 }

@@ -1,8 +1,9 @@
 //! Simulates an ensemble of three sites, and an administrator who handles disasters in any order.
 //!
-//! Sites are lost, cut off, promoted, recovered, restored, removed and created again, and their secrets change. The
-//! servers run the shipped fence and joiner. This module stands in for their shell, which carries the statements
-//! (`exchange`), and for the operators and the administrator (`administrator`). `oracles` has the invariants.
+//! Sites are lost, cut off, promoted, recovered, restored, removed and created again, and their secrets change. The servers run
+//! the production code of `zk_core::site`, which decides which ensemble a server joins, and which side may serve after a forced
+//! recovery. `exchange` carries the status messages between the servers, `administrator` plays the Kubernetes operators and the
+//! administrator, and `oracles` has the invariants.
 
 mod administrator;
 mod exchange;
@@ -19,7 +20,7 @@ use crate::queue::Us;
 use crate::server::settings::SITE_ROUND_MS;
 use crate::world::World;
 
-/// The servers of each site. The first site founds the ensemble.
+/// The server ids of each site. The servers of the first site form the initial ensemble.
 const SITES: [&[u8]; 3] = [&[1, 2, 3], &[4, 5, 6], &[7]];
 
 const POLL_US: Us = 10_000;
@@ -30,12 +31,13 @@ const SETTLE_US: Us = 10 * SITE_ROUND_MS * 1_000;
 /// Time within which all servers must agree after the last event, including the administrator's commands.
 const CONVERGE_MAX_US: Us = 40_000_000;
 
-/// A run with sites: the world, and the state that the real servers and operators would keep outside the core.
+/// The state of a multi-site run: the world, and the data that real servers and operators keep outside `zk_core`.
 struct Sites<'a> {
     world: &'a mut World,
-    /// Each server's copy of the site registry. It follows the leader's, and is lost with the disk.
+    /// Each server's copy of the site registry, which records the removed sites. It is replicated from the leader, and is lost
+    /// with the disk.
     registries: BTreeMap<u8, RegistryView>,
-    /// The secret of each site.
+    /// The secret with which each site signs its status messages. A signature is valid only between sites with equal secrets.
     secrets: [u8; 3],
     /// The site that is cut off from the others.
     isolated: Option<usize>,
@@ -146,7 +148,7 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Ends all faults, and applies the remedies until all servers serve under one leader.
+    /// Ends all faults, and repeats the administrator's repairs until all servers serve under one leader.
     fn converge(&mut self) -> CheckResult {
         self.end_faults();
         let end = self.now() + CONVERGE_MAX_US;

@@ -1,8 +1,8 @@
 //! Runs with slow clients, which test the flow control with the timeouts of a real installation.
 //!
-//! All applications use one server, over links with finite buffers (`slow_link.rs`). The seed selects their behaviors
-//! (`client/behavior.rs`), their bandwidths and outages, the budgets, and at most one failure of a server. The links stay
-//! within the assumption of session leases: they deliver a socket's buffer within the lease's margin.
+//! All applications (simulated clients) use one server, over links with finite buffers (`slow_link.rs`). The seed selects their
+//! behaviors (`client/behavior.rs`), their bandwidths and outages, the server's memory budgets, and at most one failure of a
+//! server. Every link delivers a full socket buffer within the margin that session leases allow for network delay.
 
 use crate::client::application::{Application, Guarantee, Plan};
 use crate::client::behavior::Behavior;
@@ -40,9 +40,9 @@ const FIRST_ID: u8 = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Failure {
-    /// The applications' server loses its links to the others.
+    /// The server that the clients use is partitioned from the other servers.
     Isolation,
-    /// The applications' server is stopped, while its kernel continues.
+    /// The process of the server that the clients use is paused (SIGSTOP), while its kernel keeps the connections open.
     Freeze,
     LeaderRestart,
 }
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// Draws the applications. The failure comes `calm_us` from now.
+    /// Draws the behavior, link and expected guarantee of each client application. `failure` will occur `calm_us` from now.
     fn draw_plans(&mut self, server: u8, failure: Option<Failure>, calm_us: Us) -> Vec<Plan> {
         let (dice, now) = (&mut self.operation_dice, self.cx.q.now());
         let mut behaviors = vec![Behavior::Owner, Behavior::Light, Behavior::Heavy];
@@ -160,10 +160,11 @@ impl World {
                 Behavior::Cache | Behavior::Export | Behavior::Batch => Guarantee::KeepsSession,
                 Behavior::StalledReader | Behavior::StalledUpload => Guarantee::None,
             };
-            // Stalled clients cannot delay a light client, whose requests need none of the memory that they hold.
+            // The allowed wait grows with the memory that stalled clients hold. That does not apply to a `Light` client, whose
+            // requests need none of that memory.
             let stalled_bytes = stalled_bytes * u64::from(*behavior != Behavior::Light);
-            // A batch that exceeds both the request and the reply budget looks like a paused client,
-            // and blocks until its session times out.
+            // A `Batch` client sends all requests before it reads any reply. If they exceed both memory budgets, it blocks until
+            // its session times out, so allow it that much extra wait.
             let overflows = *behavior == Behavior::Batch && budget < AMPLE_BYTES;
             let overflow_us =
                 u64::from(overflows) * u64::from(behavior.timeout_ms().unsigned_abs()) * 1_000;
@@ -172,7 +173,8 @@ impl World {
                 server,
                 timeout_ms: behavior.timeout_ms(),
                 bandwidth: if is_slow { slow } else { FAST },
-                // A busy kazoo client learns of a lost lock only from a connection reset, which a frozen server cannot send.
+                // A `Batch` client imitates a busy kazoo client, which learns of a lost lock only from a connection reset. A
+                // frozen server cannot send one, so the client takes no lock in such runs.
                 holds_lock: match behavior {
                     Behavior::Batch => failure != Some(Failure::Freeze),
                     Behavior::Light | Behavior::Heavy | Behavior::Cache | Behavior::Export => true,

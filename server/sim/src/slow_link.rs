@@ -31,7 +31,7 @@ pub(crate) struct Pipe {
     unsent: u64,
     /// The bytes in the receiver's kernel.
     unread: u64,
-    /// The bytes of the first frame that have been read.
+    /// The number of bytes that the receiver has read of the oldest frame in the pipe.
     pub read: u64,
 }
 
@@ -50,7 +50,8 @@ impl Pipe {
         self.unread > 0
     }
 
-    /// Continues to write a frame, or begins with `frame`. Returns the accepted bytes, and whether they complete it.
+    /// Writes the rest of a partly written frame to the send buffer, or else starts a new one from `frame`. Returns the number of
+    /// bytes accepted, and whether the frame is now complete.
     pub(crate) fn write(&mut self, frame: impl FnOnce() -> Bytes) -> (u64, bool) {
         if self.unwritten == 0 {
             let frame = frame();
@@ -103,7 +104,7 @@ pub(crate) enum ServerEnd {
     },
 }
 
-/// The bandwidth of a client's link, and its outage.
+/// The bandwidth of a client's link, and the period in which the link is down.
 #[derive(Debug, Clone)]
 pub(crate) struct Bandwidth {
     pub bytes_per_s: u64,
@@ -140,7 +141,7 @@ impl SlowLink {
         self.server_end = ServerEnd::Reset { is_delivered };
     }
 
-    /// Transmits for the `us` before `now`.
+    /// Transmits as many bytes in each direction as the bandwidth allows in the `us` microseconds that end at `now`.
     pub(crate) fn advance(&mut self, us: Us, now: Us) {
         if self.bandwidth.outage.contains(&now) {
             self.moved_at = now;

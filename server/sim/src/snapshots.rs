@@ -85,7 +85,7 @@ impl Snapshots {
             if self.bug == Some(SimBug::FrozenTreeChanges)
                 || self.bug == Some(SimBug::PageCopiedTooLate) && first
             {
-                // Continue at the same chunk of the later state.
+                // Inject the bug: replace the snapshot by one of the current state, and skip the chunks that were already read.
                 let mut pieces = state.snapshot().with_chunk_len(CHUNK_LEN);
                 pieces.by_ref().take(reading.chunks_read).for_each(drop);
                 reading.pieces = pieces;

@@ -13,7 +13,8 @@ pub(crate) const LOG_DIR: &str = "/log";
 /// Preallocation step for log files. Small, so that writes often cross the end of the preallocated region.
 const PREALLOC_BYTES: u64 = 8 * 1024;
 
-/// The history in memory of a run with backups. Small, so that a lagging learner needs several segments.
+/// The size of the in-memory transaction history in runs with backups. Small, so that a lagging learner must fetch the leader's
+/// log in several segments.
 const BACKUP_HISTORY_BYTES: usize = 8 * 1024;
 
 /// The storage settings that all servers of a run share.
@@ -21,7 +22,8 @@ const BACKUP_HISTORY_BYTES: usize = 8 * 1024;
 pub(crate) struct StorageOptions {
     pub config: StorageConfig,
     pub policy: RecoveryPolicy,
-    /// Whether each server has the purge hold of a backup agent, and so asks for segments of the log.
+    /// Whether each server has a simulated backup agent. Such a server catches up from the leader's log instead of a snapshot,
+    /// which would leave a gap in the backup.
     pub has_backups: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use crate::queue::Us;
 
-/// A vote move in progress. No machine votes under `id` until the move completes.
+/// The transfer of server id `id` and its vote between an old and a new machine. Neither votes under `id` until it completes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VoteMove {
     pub(crate) id: u8,
@@ -13,7 +13,8 @@ pub(crate) struct VoteMove {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Barrier {
-    /// The incarnation of the server process through which the barrier write is submitted.
+    /// The incarnation (process start count) of the server that submits the barrier: a write that the other voters must commit
+    /// before the vote moves.
     pub(crate) incarnation: u64,
     pub(crate) until: Us,
 }

@@ -22,7 +22,7 @@ use values::{create_request, random_bit, random_create_op, version};
 /// Number of persistent nodes (`/w/k0`, `/w/k1`, ...) that clients keep creating, updating and deleting.
 const REGISTERS: u64 = 6;
 
-/// The size of the nodes that fill the tree of a degraded run.
+/// The data size of the filler nodes that enlarge the tree in runs with lasting degradations, such as slow links or disks.
 const FILLER_BYTES: usize = 8_000;
 
 /// Maximum number of watched paths per client.
@@ -35,13 +35,13 @@ pub(crate) enum Mode {
     Random,
     /// Only syncs and reads.
     ReadsOnly,
-    /// Only pings, during a temporary fault. The workload does not count as done.
+    /// Only pings, during a temporary fault. The client still counts as having work left.
     Idle,
-    /// Only pings. The workload counts as done.
+    /// Only pings. The client counts as having finished its work.
     Quiet,
     /// A fixed list of requests, followed by only pings.
     Script,
-    /// The script, followed by the requests of a profile.
+    /// A fixed list of setup requests, followed by a steady load that the `Profile` defines.
     Steady(Profile),
 }
 
@@ -50,7 +50,7 @@ pub(crate) enum Mode {
 pub(crate) struct Workload {
     mode: Mode,
     script: VecDeque<Request>,
-    /// The create of an ephemeral node, which starts each new session.
+    /// The request that creates the client's lock, an ephemeral node. It is sent again in each new session.
     lock: Option<Request>,
     /// Creates of the permanent parent nodes, which are sent before any random request.
     roots: VecDeque<Request>,
@@ -107,7 +107,8 @@ impl Workload {
         }
     }
 
-    /// Creates a script that takes the lock with the given number, if any, and adds about `filler_bytes` to the tree.
+    /// Creates a scripted workload that creates the ephemeral node `/w/lockN` if `lock` is `Some(N)`, and adds about
+    /// `filler_bytes` of data to the tree.
     pub(crate) fn setup(lock: Option<u8>, filler_bytes: u64) -> Self {
         let lock = lock.map(|n| create(&format!("/w/lock{n}"), 1, "", CreateOp::Create));
         let filler = |n| {

@@ -59,7 +59,7 @@ pub(crate) struct World {
     pub cx: Context,
     pub(crate) servers: BTreeMap<u8, Server>,
     pub(crate) clients: BTreeMap<u8, Client>,
-    /// The clients that create numbered znodes in a disaster run.
+    /// The clients that create numbered znodes, by which lost writes are detected in runs with disasters.
     pub(crate) writers: BTreeMap<u8, Writer>,
     /// The clients on slow links.
     pub(crate) applications: Vec<Application>,
@@ -67,18 +67,21 @@ pub(crate) struct World {
     steps: u64,
     /// The active partitions, each as a list of blocked directed links.
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
-    /// A separate random number generator for scenarios and drills.
+    /// A separate random number generator for scripted fault combinations (scenarios) and timed single faults (drills).
     pub(crate) scenario_dice: Dice,
-    /// Random faults are suspended until this time, so that they do not disturb a scenario or an administrator mistake.
+    /// Random faults are suspended until this time, so that they do not disturb a scripted fault scenario or a simulated
+    /// administrator mistake.
     pub(crate) no_faults_until: Us,
-    /// True while an administrator mistake needs a healthy ensemble. No fault or scenario starts in that time.
+    /// True while a simulated administrator mistake needs an otherwise healthy ensemble. No fault or scripted scenario starts in
+    /// that time.
     pub(crate) faults_suspended: bool,
-    /// The number of leader losses in recent drills that only the heartbeats could detect. Reset when the drills pause.
+    /// The number of recent failover drills in which the leader vanished without closing its connections. From two on, the drills
+    /// pause until the heartbeat timeout is back to normal, and the count is reset.
     pub(crate) silent_losses: u8,
-    /// The remaining branch points of a search run, in reverse order.
+    /// The remaining points at which a coverage-guided run switches to a new random seed. The next point is last.
     pub(crate) branches: Vec<Branch>,
     pub(crate) operation_dice: Dice,
-    /// The migration's vote move that is in progress, if any.
+    /// The transfer of a server id and its vote between an old and a new machine, if a migration has one in progress.
     pub(crate) vote_move: Option<VoteMove>,
     /// The backup for the next scheduled restore, if any.
     pub(crate) backup: Option<Database>,
@@ -193,7 +196,7 @@ impl World {
         self.recover()
     }
 
-    /// Runs the fault phase with random faults or drills.
+    /// Runs the fault phase, with either random faults or drills (one fault at a time, with a limit on downtime).
     fn run_faults(&mut self) -> CheckResult {
         if self.cx.params.drills {
             self.cx.q.after(2_000_000, Event::Drill(DrillStep::Next));
@@ -328,9 +331,9 @@ impl World {
             client.workload.set_mode(Mode::Quiet);
         }
         self.run_for(QUIESCE_US)?;
-        // Wait for a stable moment: under an Apache-like leader even pings cause barrier transactions, and a client may
-        // be creating a session.
-        // Unscaled sessions take up to 21 ticks to expire.
+        // Wait for a moment with no transaction in flight: under an Apache-like leader even pings cause transactions, which renew
+        // session leases, and a client may be creating a session. Sessions take up to 21 ticks to expire, which exceeds
+        // `RECOVERY_MAX_US` in runs with a production tick time.
         let end = self.cx.q.now() + RECOVERY_MAX_US.max(25_000 * self.cx.params.tick_ms);
         while !(self.check_sessions().is_ok() && self.is_in_sync()) && self.cx.q.now() < end {
             self.step()?;
@@ -366,7 +369,8 @@ impl World {
         )
     }
 
-    /// Checks the features that each server with Keeper's extensions announces once all servers are in sync.
+    /// Checks that a server announces ClickHouse Keeper's extra write operations exactly if all voters support them. A non-voter
+    /// may also withhold them. All servers must be in sync.
     fn check_keeper_features(&self) -> CheckResult {
         let checks = &self.cx.checks;
         let voters = checks.configs.voters(checks.history.last_committed());
@@ -591,7 +595,7 @@ impl World {
         }
     }
 
-    /// Checks that the lock holders whose sessions the last event has expired were disconnected by their servers.
+    /// Checks that no running server keeps open the connection of a client whose session, and with it its lock, has just expired.
     fn check_expired_holders(&mut self) -> CheckResult {
         let now = self.cx.q.now();
         self.cx.checks.locks.check_closed(|stream, heard| {
@@ -601,8 +605,8 @@ impl World {
         })
     }
 
-    /// Delivers an election message. A cloned server sends under the original's id, and messages to that id reach both
-    /// machines.
+    /// Delivers an election message. If an administrator mistake has cloned a server, the clone sends under the original's id,
+    /// and messages to that id reach both machines.
     fn deliver_election_message(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
         let from = self.cx.server_id(from);
         let clone = self.cx.clone.filter(|clone| clone.id == to);
@@ -676,7 +680,7 @@ impl World {
         self.handle_interrupt(sid, result)
     }
 
-    /// Crashes server `sid` if `result` says so, and passes a violation on.
+    /// Crashes server `sid` if `result` is an injected crash. Returns the error if it is an invariant violation.
     pub(crate) fn handle_interrupt(
         &mut self,
         sid: u8,
@@ -721,7 +725,8 @@ fn initial_clients(cx: &mut Context) -> BTreeMap<u8, Client> {
     }
     if params.keeper != Rollout::Off {
         for id in KEEPER_CLIENTS {
-            // Long timeouts let more connections stay suspended until the next leader.
+            // A server without a leader keeps a connection open for at most half of the session timeout. Long timeouts let more
+            // connections survive an election.
             let timeout = i32::try_from(cx.keeper_dice.between(800, 2_000)).unwrap_or(800);
             let client = Client::new(id, timeout, workload(false), None);
             clients.insert(id, client.with_library(Library::ClickHouse));

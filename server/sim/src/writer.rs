@@ -1,4 +1,4 @@
-//! The client of a disaster run, which creates the numbered znodes that `invariants/ledger.rs` tracks.
+//! A client for runs with disasters. It creates numbered znodes, by which `invariants/ledger.rs` detects lost writes.
 //!
 //! Each connection has a new session and no last seen zxid, so the client writes to any history that a server offers.
 //! With finite disks, it also creates, rewrites and deletes large znodes.
@@ -25,7 +25,7 @@ const HEADER_LEN: usize = 9;
 /// The xid of the requests for large znodes, which are not checked for loss.
 const BULK_XID: Xid = Xid(i32::MAX);
 
-/// Draws the requests that write or delete a large znode. After the faults, there are only deletes.
+/// Draws the requests that write or delete a large znode. Once the fault phase has ended, it draws only deletes.
 fn bulk_requests(cx: &mut Context) -> Vec<Request> {
     let (path, version) = (format!("/bulk-{}", cx.dice.below(40)), -1);
     if !cx.faults_enabled || cx.dice.percent(10) {

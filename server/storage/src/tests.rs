@@ -119,8 +119,8 @@ fn start<F: Fs>(
     Ok((storage, recovered, history.0))
 }
 
-/// Like [`start`], but the durable zxid in `quorate.mark` stays unset. For tests that imitate a torn
-/// write by editing a synced log.
+/// Like [`start`], but leaves the durable zxid in `quorate.mark` unset. Tests can then imitate a torn write by editing a synced
+/// log, without recovery reporting lost data.
 fn start_unmarked(
     fs: &MemFs,
     config: StorageConfig,
@@ -154,7 +154,7 @@ impl<F: Fs> Storage<F> {
         self.write_current_epoch(epoch)
     }
 
-    /// Installs the snapshot of a leader that has the whole local history.
+    /// Installs a leader's snapshot that is taken to include the whole local history, so that no local files are set aside.
     pub(crate) fn replace_history(
         &mut self,
         zxid: Zxid,

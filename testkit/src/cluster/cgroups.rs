@@ -66,7 +66,7 @@ pub(super) fn processes(name: &str) -> BTreeSet<i32> {
     pids
 }
 
-/// Returns the directories that make up the cgroup `name`.
+/// Returns the existing directories of the cgroup `name`, at most one in each cgroup hierarchy.
 pub(super) fn existing(name: &str) -> Vec<PathBuf> {
     let beside = Path::new(MOUNT).join(MIXED_UNIFIED);
     hierarchies()

@@ -186,7 +186,8 @@ pub(super) fn scheduler(layout: &Layout, tools: &Tools, credentials: &Credential
     )
 }
 
-/// Returns the volume provisioner daemon. It runs a copy of the current executable, which the next build may replace.
+/// Returns the volume provisioner daemon. It runs from a copy of the current executable, because the next build may replace the
+/// original.
 pub(super) fn volumes(layout: &Layout, credentials: &Credentials) -> Result<Daemon> {
     let name = "volume-provisioner";
     let directory = layout.state().join("bin");

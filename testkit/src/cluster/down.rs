@@ -1,7 +1,7 @@
 //! Tears down a cluster and verifies that nothing is left behind.
 //!
-//! The state file only determines the order. Every process, mount and resource with one of the cluster's names is
-//! removed, regardless of who created it or how the last run ended.
+//! The teardown does not rely on the state file to find what to remove. Every process, mount and resource with one of the
+//! cluster's names is removed, regardless of who created it or how the last run ended.
 
 use std::fs;
 use std::io::ErrorKind;

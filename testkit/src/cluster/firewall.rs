@@ -40,7 +40,8 @@ impl FirewallRule {
         Self::insert(node, format!("PREROUTING -i eth0 -s {pods} {action}"))
     }
 
-    /// Applies `action` to the packets for the pods of other nodes, ahead of all earlier rules.
+    /// Inserts a rule at the top of the chain that applies the iptables `action` to the packets that `node` sends to the pods of
+    /// other nodes.
     pub(super) fn outgoing(node: &Node, action: &str) -> Result<Self> {
         let pods = addresses().pods;
         Self::insert(node, format!("POSTROUTING -o eth0 -d {pods} {action}"))

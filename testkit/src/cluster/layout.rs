@@ -82,7 +82,7 @@ pub struct Layout {
     state: PathBuf,
     run: PathBuf,
     cache: PathBuf,
-    /// Name of the cluster that owns the bridge.
+    /// Name of the main cluster, which created the network bridge that this cluster uses. For a main cluster, its own name.
     main: String,
     /// For a satellite (a one-node cluster on a main cluster's bridge), its number from 1; `None` for a main cluster.
     satellite: Option<u8>,
@@ -160,8 +160,8 @@ impl Layout {
         self.satellite
     }
 
-    /// The DNS domain under which other satellite clusters resolve this cluster's Services and pods; `None` for a main
-    /// cluster.
+    /// For a satellite (a one-node cluster on a main cluster's bridge), the DNS domain under which the other satellites resolve
+    /// its Services and pods; `None` for a main cluster.
     pub fn shared_domain(&self) -> Option<String> {
         self.satellite.map(|number| format!("cluster{number}.test"))
     }
@@ -238,8 +238,8 @@ impl Layout {
         [self.nodes(), self.machines()].concat()
     }
 
-    /// Returns the nodes with routes to each other's pods: this cluster's nodes, or for a satellite the nodes of all
-    /// satellites.
+    /// Returns the nodes with routes to each other's pods: this cluster's nodes, or for a satellite (an extra one-node cluster)
+    /// the nodes of all satellites.
     pub(super) fn routed_nodes(&self) -> Vec<Node> {
         match self.satellite {
             None => self.nodes(),
@@ -270,7 +270,8 @@ impl Layout {
     }
 }
 
-/// Returns the host's address on the bridge. A satellite cluster adds its number to the main cluster's address.
+/// Returns the host's address on the bridge. A satellite (an extra one-node cluster) adds its number to the main cluster's
+/// address.
 fn host_address(satellite: Option<u8>) -> IpAddr {
     let offset = satellite.unwrap_or(0);
     match addresses().host {

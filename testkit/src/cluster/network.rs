@@ -7,8 +7,8 @@
 //!     `-- veth -- node3  172.30.0.13   pods 10.244.3.0/24
 //! ```
 //!
-//! Machines outside the cluster are further namespaces on the bridge, from 172.30.0.14 on. The first satellite adds the
-//! host address 172.30.0.2 to the bridge, and the node 172.30.0.21 with the pods 10.244.11.0/24.
+//! Machines outside the cluster are further namespaces on the bridge, from 172.30.0.14 on. The first satellite (an extra one-node
+//! cluster) adds the host address 172.30.0.2 to the bridge, and the node 172.30.0.21 with the pods 10.244.11.0/24.
 //!
 //! With `QUORATE_E2E_IPV6`, all addresses are IPv6 instead. Static routes connect the pod networks, and all traffic
 //! stays within these private addresses. Partitions are real: the node's veth link goes down, or its namespace drops

@@ -140,7 +140,8 @@ impl State {
         )
     }
 
-    /// Saves the file's length, and up to `len` bytes at `offset`, before they change.
+    /// Records the file's length and up to `len` bytes at `offset` before they change, so that a failed fsync can undo the
+    /// change.
     fn save(&mut self, file: &Arc<File>, offset: u64, len: u64) -> io::Result<()> {
         let metadata = file.metadata()?;
         let len = len.min(metadata.len().saturating_sub(offset));

@@ -36,7 +36,7 @@ const DEFAULT_RELEASE: Release = Release {
     spec: "kubernetes-server=1.34.3",
 };
 
-/// The oldest supported version, and the default.
+/// The selectable Kubernetes versions: the oldest supported version and the default version.
 const RELEASES: [Release; 2] = [
     Release {
         name: "1.32",

@@ -18,7 +18,8 @@ const TWO: [Stage; 2] = [
     },
 ];
 
-/// A fake `run` script. A job fails while the file `fail-JOB` exists beside the checkout, and moves a file `edit-JOB` into it.
+/// A fake `run` script that records each job. It fails if a file `fail-JOB` exists beside the checkout. If a file `edit-JOB`
+/// exists there, it moves that file into the checkout.
 const RUN: &str = r#"#!/bin/sh
 cd "$(dirname "$0")/.."
 echo "$1" >>ran

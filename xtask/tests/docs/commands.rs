@@ -22,7 +22,8 @@ fn commands() -> anyhow::Result<CommandChecker> {
     CommandChecker::new(programs)
 }
 
-/// A block that is only parsed may use only this repository's programs, because other commands cannot be validated.
+/// A documentation block marked `parsed` is never run. It may use only this repository's programs, because other commands cannot
+/// be validated.
 #[test]
 fn every_documented_command_exists_and_parses() {
     let (commands, mut wrong) = (commands().unwrap(), Vec::new());

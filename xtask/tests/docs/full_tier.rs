@@ -1,4 +1,5 @@
-//! Checks that the stages of the full tier cover every long check, and that the nightly workflow runs every stage.
+//! Checks that the stages of the full test tier include every check of `kube-test --long`, and that the nightly workflow runs
+//! every stage.
 
 use std::process::Command;
 

@@ -1,8 +1,8 @@
-//! Runs each drop-in image as a container runtime would: in its root file system, with its user, environment and
-//! command.
+//! Runs each drop-in replacement for a ZooKeeper image as a container runtime would: in its root file system, with its user,
+//! environment and command.
 //!
-//! The checks are in `container.sh`. They need root, and run in their own Linux namespaces. So do those of
-//! `names.sh`, which runs the static binaries in the root file systems of other machines.
+//! `container.sh` has those checks. `names.sh` checks that the static binaries resolve host names in the root file systems of
+//! other machines. Both need root, and run in their own Linux namespaces.
 
 use std::path::Path;
 use std::process::Command;
@@ -64,7 +64,7 @@ fn static_binaries_resolve_names_with_another_glibc_and_without_a_libc() -> Resu
         env!("CARGO_MANIFEST_DIR"),
         "/tests/drop_in/names.sh"
     ));
-    // Debian 12 has glibc 2.36 and Debian 13 has 2.41, so one of them differs from the one that is linked.
+    // Debian 12 has glibc 2.36 and Debian 13 has 2.41, so at least one differs from the glibc that is linked into the binaries.
     for suite in ["bookworm", "trixie"] {
         let root = scratch.path().join(suite);
         let mut extract = Command::new("mmdebstrap");

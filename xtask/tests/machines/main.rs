@@ -1,4 +1,4 @@
-//! Runs `life.sh`, which follows the manual for machines. It needs root.
+//! Runs `life.sh`, which executes the manual's steps for servers on plain Linux machines, and the runbooks. It needs root.
 
 use std::process::Command;
 

@@ -120,7 +120,8 @@ impl Process {
         }
     }
 
-    /// Checks the memory that the open connections hold, measured independently of the core's own accounting.
+    /// Checks that the requests and replies of all client connections stay within the memory budgets. Measures them independently
+    /// of the core's own accounting.
     fn check_memory(&self, cx: &Context, sid: u8) -> CheckResult {
         let mut used = flow_control::Memory::default();
         let mut replaced = BTreeMap::new();
@@ -197,7 +198,7 @@ impl Server {
         Ok(())
     }
 
-    /// Checks the memory that the client connections of this server use.
+    /// Checks that this server's client connections stay within the memory budgets for requests and replies.
     pub(crate) fn check_client_memory(&self, cx: &Context) -> CheckResult {
         (self.process.as_ref()).map_or(Ok(()), |process| process.check_memory(cx, self.sid))
     }
@@ -206,8 +207,8 @@ impl Server {
         self.run(cx, |peer, now, out| peer.handle(now, input, out))
     }
 
-    /// Handles a complete request frame: answers it under the shared lock, passes it to the core, or
-    /// asks the flow control to admit it.
+    /// Handles a complete request frame. A read may be answered directly from the tree. Any other request goes to the core, after
+    /// waiting for the flow control to admit it if necessary.
     fn on_frame(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> CheckResult {
         let (limits, now) = (cx.params.client_limits.flow, self.now(cx).mono);
         let Some(process) = &mut self.process else {
@@ -287,13 +288,14 @@ impl Server {
         self.note_request(cx, stream, &frame);
         self.give(cx, Input::ClientFrame { conn, frame })?;
         match cx.slow_links.contains_key(&stream) {
-            // For slow links, memory is checked once per link step instead, because a batch has thousands of requests.
+            // On a slow link, one client may send thousands of requests at once. So memory is checked once per link step, and not
+            // per request.
             true => Ok(()),
             false => self.check_client_memory(cx),
         }
     }
 
-    /// Tells the checkers that the core receives a request.
+    /// Records a client's request for the invariant checks and the coverage, and marks its session as active.
     fn note_request(&mut self, cx: &mut Context, stream: StreamId, frame: &ClientFrame) {
         if let Some(process) = &mut self.process
             && let Some(socket) = process.client_socket(stream)

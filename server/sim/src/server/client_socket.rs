@@ -16,21 +16,22 @@ use crate::slow_link::Pipe;
 #[derive(Debug)]
 pub(crate) struct ClientSocket {
     pub conn: ConnId,
-    /// `None` until the connect request has arrived.
+    /// The connection's protocol dialect (ZooKeeper's or ClickHouse Keeper's). `None` until the connect request has arrived.
     pub dialect: Option<Dialect>,
     /// Set once the connect request has been answered.
     pub session: Option<SessionId>,
     /// The times at which requests were read.
     pub received_at: Vec<Us>,
-    /// The unread frames of a stream of `net.rs`. A slow link has its own pipes.
+    /// The frames that have arrived from the client and are not read yet. Unused for a `SlowLink`, which has its own buffers.
     pub arrived: Pipe,
     pub(super) credit: ReadCredit,
     pub(super) is_waiting: bool,
-    /// The length of the incoming frame for which memory is reserved, and the number of its bytes that were reported as received.
+    /// For a large incoming frame: the length that was announced to the core to reserve memory, and the number of bytes that were
+    /// reported as received. Both are 0 otherwise.
     pub(super) announced: (u64, u64),
     /// A complete frame that waits for the core's flow control to admit it.
     pub(super) received: Option<Bytes>,
-    /// The memory of each request that the core has not answered.
+    /// The memory size, in bytes, of each request that the core has not answered yet.
     pub(super) unanswered: VecDeque<u64>,
     pub(super) meter: SendMeter,
     pub(super) queue: VecDeque<ReplyFrame>,
@@ -98,7 +99,8 @@ impl ClientSocket {
         }
     }
 
-    /// Reads as far as the flow control allows. Returns a complete frame, or an event that must be reported to the core first.
+    /// Reads from the socket. Returns a complete frame, or as `Err` an event for the core's flow control: a large frame has
+    /// begun, or has made progress.
     pub(super) fn read(
         &mut self,
         cx: &mut Context,

@@ -20,7 +20,7 @@ use crate::queue::Us;
 use crate::server::{Process, Server, settings};
 use crate::snapshots::Snapshots;
 
-/// Probability of a crash point in an append or in a sync of `quorate.mark`, per mille.
+/// Probability, per mille, of an injected crash during a frequent operation: a log append or a sync of `quorate.mark`.
 const FREQUENT_CRASH_PER_MILLE: u64 = 4;
 
 /// Time after which an operation that waits for space is tried again.
@@ -38,7 +38,7 @@ pub(crate) enum Crash {
 /// The reason why a server does not finish handling an event.
 #[derive(Debug)]
 pub(crate) enum Interrupt {
-    /// The server has reached a crash point.
+    /// An injected crash has hit the server during a file system call.
     Crash(Crash),
     Violation(Violation),
 }
@@ -49,11 +49,11 @@ impl From<Violation> for Interrupt {
     }
 }
 
-/// The executor, and the disk operations that it has not executed yet.
+/// A server's disk executor, and the disk operations that it has not executed yet.
 pub(crate) struct DiskQueue {
     executor: Executor<MemFs>,
     waiting: VecDeque<(DiskSeq, DiskOp)>,
-    /// The rest of the batch in progress.
+    /// The operations of the current batch that have not been executed yet.
     running: VecDeque<(DiskSeq, DiskOp)>,
     /// The completions that the core has not received yet.
     completions: VecDeque<Input>,
@@ -80,16 +80,18 @@ impl DiskQueue {
         self.executor.storage().mark().commit_point().set(committed);
     }
 
-    /// Draws the duration of the next step. Appends need one flush, and a new file needs another for its directory.
+    /// Draws the duration of the next step of the disk batch. A step with only appends takes one flush. Any other step is charged
+    /// a second flush, for the directory of a new file.
     fn step_us(&self, cx: &mut Context, sid: u8) -> Us {
         let (_, only_appends) = self.next_step();
         let flushes = if only_appends { 1 } else { 2 };
         cx.disk_us(sid) + flushes * cx.flush_us.get(&sid).copied().unwrap_or(0)
     }
 
-    /// Returns the number of file system calls within which the next step may crash, and whether it only appends.
+    /// Returns an estimate of the file system calls in the next step of the disk batch, which is the range for an injected crash,
+    /// and whether the step has only log appends.
     fn next_step(&self) -> (usize, bool) {
-        // A waiting append may write a checkpoint.
+        // If a checkpoint is queued, an append that finds no space may write that snapshot instead, which takes many more calls.
         if self
             .waiting
             .iter()
@@ -172,8 +174,8 @@ impl Process {
         }
     }
 
-    /// Executes the batch up to its next operation that is no append, or to its end. Returns whether an operation must
-    /// wait for space.
+    /// Executes the batch's leading appends and the first other operation after them. Returns whether an operation must wait for
+    /// disk space.
     fn execute_step(&mut self, cx: &mut Context, sid: u8, fs: &MemFs) -> Result<bool, Interrupt> {
         let disk = &mut self.disk;
         let mut host = SimHost {
@@ -218,7 +220,7 @@ impl Process {
 }
 
 impl Server {
-    /// Executes the step of the disk batch that is due, and passes its completions to the core.
+    /// Executes the next step of the disk batch, possibly with an injected crash, and passes the completions to the core.
     pub(crate) fn disk_step(&mut self, cx: &mut Context) -> Result<(), Interrupt> {
         let (sid, incarnation) = (self.sid, self.incarnation);
         let Some(process) = &mut self.process else {
@@ -247,13 +249,14 @@ impl Server {
         Ok(())
     }
 
-    /// Lets the executor measure the volumes, and passes its reports to the core.
+    /// Lets the disk executor measure the free space on its volumes, and passes its reports to the core.
     pub(super) fn poll_space(&mut self, cx: &mut Context) -> Result<(), Interrupt> {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
         if cx.params.storage.has_backups {
-            // The simulated backup agent is never behind, so its purge hold keeps no files.
+            // Simulate a backup agent that has uploaded everything: its purge hold (a request to keep files) names the highest
+            // zxid, and so keeps no extra files.
             let (dir, _) = process.disk.executor.storage().dirs();
             let placed = hold::replace(&self.fs, dir, "sim", Some(Zxid::from_u64(u64::MAX)));
             placed.map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
@@ -271,8 +274,7 @@ impl Server {
             .try_for_each(|input| self.complete(cx, input))?)
     }
 
-    /// Shrinks another program's file if it leaves no room for a start, as the server's error
-    /// message would ask an administrator to.
+    /// Frees enough space on each full volume for the server to start, as its error message would ask an administrator to.
     pub(super) fn free_room_to_start(&self, cx: &Context) {
         for root in cx.params.storage.roots() {
             if self
@@ -299,7 +301,8 @@ impl Server {
             );
         } else if let Input::Truncated { recovery, .. } = &input {
             cx.on_recovered(sid, recovery)?;
-            // The core may already have applied log segments that were queued behind the truncation.
+            // Restart the order check at the lower of the two zxids: the core may already have applied transactions from the
+            // leader that were queued behind the truncation.
             let kept = recovery.database.last_applied();
             let applied = self.process.as_ref().map(|p| p.peer.status().zxid_applied);
             let start = applied.map_or(kept, |applied| applied.min(kept));
@@ -318,8 +321,8 @@ impl Server {
                 .record(now, "space", u64::from(sid), &[], || format!("{input:?}"));
         }
         self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
-        // The tree may lag the log after a truncation. The remaining transactions are applied once a leader is
-        // established.
+        // After a truncation, the tree may lag the log until a leader is established. So restart the order check at the zxid that
+        // the core has applied.
         if is_truncation && let Some(process) = &self.process {
             let applied = process.peer.status().zxid_applied;
             cx.checks.total_order.starts_at(sid, applied);

@@ -70,8 +70,8 @@ pub(super) fn storage_config(cx: &Context, peer: &PeerConfig) -> StorageConfig {
     }
 }
 
-/// Returns the membership in the initial config file of server `sid`: the initial voters and observers. In runs with
-/// reconfigurations, a spare's file also lists all spares.
+/// Returns the membership in the initial config file of server `sid`: the initial voters and observers. The file of a spare
+/// server, which a reconfiguration may add later, also lists all spares.
 fn membership(cx: &Context, sid: u8) -> Membership {
     let voters = cx.params.servers;
     let first = voters + cx.params.observers;

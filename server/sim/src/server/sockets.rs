@@ -50,7 +50,8 @@ pub(crate) struct Sockets {
     pub dialing: BTreeSet<LinkId>,
     /// Sessions whose clients have been active since this server last answered a ping from the leader.
     pub touched_sessions: BTreeSet<SessionId>,
-    /// Whether the next frame for a client is the reply to a shared read.
+    /// Whether the next frame for a client answers a read that the socket served itself through `Peer::read_shared`, bypassing
+    /// the core's request queue.
     pub is_shared_read: bool,
     /// The time at which each link last passed a packet or a progress report to the core.
     reported_at: BTreeMap<LinkId, Us>,
@@ -187,7 +188,8 @@ impl Server {
         }
     }
 
-    /// Whether a one-way port fault drops the data arriving on `stream`. After one drop, the stream never recovers.
+    /// Whether a simulated one-way fault of the quorum port drops the data arriving on `stream`. After one drop, the stream never
+    /// recovers.
     fn drops_data(&mut self, cx: &mut Context, stream: StreamId) -> bool {
         let Some(ports) = self.process.as_mut().map(|process| &mut process.sockets) else {
             return false;
@@ -296,8 +298,8 @@ impl Server {
             };
             process.sockets.reported_at.insert(link, cx.q.now());
             let now_ms = cx.clock_ms(self.sid);
-            // Skip ping replies with zxid 0: lease renewals use them, and may extend a session by less than its full
-            // timeout.
+            // Tell the expiry checker which sessions were active. Skip ping replies with zxid 0: those are lease renewals, which
+            // may extend a session by less than its full timeout.
             if let Packet::PingReply { touched, zxid } = &packet
                 && *zxid != Zxid::ZERO
             {

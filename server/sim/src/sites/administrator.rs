@@ -1,4 +1,4 @@
-//! The events of a run with sites, and the commands with which operators and an administrator react to them.
+//! The disasters of a multi-site run, and the commands with which Kubernetes operators and an administrator react to them.
 
 use zk_core::site::{Removal, Standing};
 use zk_core::{Blocker, HistoryState, Input, Status};
@@ -24,7 +24,7 @@ fn config_of(sid: u8, version: Zxid) -> Membership {
 }
 
 impl Sites<'_> {
-    /// Performs one random event or command.
+    /// Performs one random disaster (such as a site outage) or administrator's command (such as a forced recovery).
     pub(super) fn act(&mut self) -> CheckResult {
         let dice = &mut self.world.operation_dice;
         let (site, kind) = (dice.below(SITES.len()), dice.below(100));
@@ -133,8 +133,9 @@ impl Sites<'_> {
         (0..SITES.len()).for_each(|site| self.start(site));
     }
 
-    /// Forces a config on the server of `site` that has the most data, unless a reachable server of another site serves.
-    /// This models both a promotion and a forced recovery. If `site` still serves, it is treated as having just lost its quorum.
+    /// Makes the server of `site` with the most data the only voter of a new config, unless a reachable server of another site
+    /// serves. This models both the promotion of a standby site and a forced recovery. If `site` still serves, it is treated as
+    /// having just lost its quorum.
     fn force_recovery(&mut self, site: usize) {
         let has_data = |(_, s): &(u8, Status)| s.history == HistoryState::Whole && s.epoch.0 > 0;
         let own = servers_of(site).filter_map(|sid| Some((sid, self.status(sid)?)));
@@ -148,7 +149,8 @@ impl Sites<'_> {
         let seen: Vec<_> = reachable.filter_map(|other| self.standing(other)).collect();
         let epochs = (seen.iter())
             .flat_map(|s| [s.identity.epoch, Zxid::from_wire(s.config.version).epoch()]);
-        // Often use no randomness, as an earlier operator did, so that two sides of a fork can choose the same epoch.
+        // Entropy spreads the epochs of forced recoveries. Often pass none, as earlier operator releases did, so that two
+        // recoveries can choose the same epoch.
         let entropy = self
             .world
             .operation_dice
@@ -170,7 +172,7 @@ impl Sites<'_> {
         }
     }
 
-    /// Records the removal of `site` in the site registry of each side of a fork to which it is not connected.
+    /// Records the removal of `site` in the site registry of each leader that can reach no running server of `site`.
     fn remove(&mut self, site: usize) {
         for (leader, _) in self.leaders() {
             let is_gone = servers_of(site)
@@ -190,7 +192,8 @@ impl Sites<'_> {
         }
     }
 
-    /// Gives the servers of `site` empty disks, unless no other site runs with data. Returns whether it did.
+    /// Stops `site` and gives its servers empty disks, provided that a running server of another site has data. Returns whether
+    /// the site was wiped.
     fn wipe(&mut self, site: usize) -> bool {
         let others = all_servers().filter(|sid| site_of(*sid) != site);
         let mut others = others.filter_map(|sid| self.status(sid));
@@ -264,7 +267,8 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Follows the advice of the blocked servers, and empties the servers of other ensembles.
+    /// Repairs the ensemble as an administrator would. Without a leader, forces a recovery. Otherwise accepts the data losses
+    /// that block servers, and wipes the servers that cannot join the leader.
     pub(super) fn apply_remedies(&mut self) -> CheckResult {
         self.oracles.begin_event(self.world.cx.q.now());
         let Some((leader, _)) = self.leaders().into_iter().next() else {
@@ -275,10 +279,11 @@ impl Sites<'_> {
         self.accept_losses()?;
         let lineage = |s: &Standing| s.identity.lineage.map(|claim| claim.id);
         let kept = self.standing(leader).as_ref().and_then(lineage);
-        // Replace the disk of a server that has yielded to another side, or whose data is not from the leader's ensemble.
+        // Replace the disk of a server that has stood down for a rival quorum, or whose data is not from the leader's ensemble.
         let is_stray = |s: Standing| s.has_yielded || lineage(&s) != kept;
         for sid in all_servers() {
-            // A side that has removed the leader's site never joins it, even without a quorum of its own.
+            // Also replace it if the server has recorded the removal of the leader's site, because it then never joins that
+            // leader.
             if self.standing(sid).is_some_and(is_stray) || self.has_removed(sid, leader) {
                 self.note(site_of(sid), "replace a disk");
                 self.replace_disk(sid);
@@ -287,7 +292,8 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Does the operators' work: creates and replicates the registry, and gives a vote to each server of a leader's site.
+    /// Acts as the Kubernetes operators: creates and replicates the site registry, and promotes each server of a leader's site to
+    /// a voter.
     pub(super) fn operate(&mut self) {
         for (leader, status) in self.leaders() {
             if self.registry(leader).id.is_none() && self.world.operation_dice.percent(2) {

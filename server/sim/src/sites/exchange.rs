@@ -18,7 +18,7 @@ use crate::server::settings::{SITE_ROUND_MS, write_committed};
 struct Rounds {
     incarnation: u64,
     next_at: Us,
-    /// The sites that have answered so far, or `None` once all have.
+    /// The sites that have answered a status message since this process started, or `None` once all sites have.
     answered: Option<BTreeSet<usize>>,
 }
 
@@ -26,7 +26,7 @@ struct Rounds {
 struct Message {
     arrives: Us,
     to: (u8, u64),
-    /// The sender's status, and whether its signature is valid. `None` reports that all sites have answered.
+    /// The sender's status, and whether its signature is valid. `None` tells the receiver that every site has now answered it.
     statement: Option<(Standing, bool)>,
 }
 
@@ -68,7 +68,8 @@ impl Sites<'_> {
         self.world.servers.get(&sid).map_or(0, |s| s.incarnation)
     }
 
-    /// Lets server `sid` exchange its status with all reachable servers, or join them if it has no config yet.
+    /// Lets server `sid` exchange status messages with all reachable servers. A server without a config tries to join their
+    /// ensemble instead.
     fn run_round(&mut self, sid: u8) {
         let Some(own) = self.standing(sid) else {
             return;

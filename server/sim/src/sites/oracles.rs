@@ -1,7 +1,7 @@
-//! The invariants of a run with sites.
+//! The invariants of a multi-site run. A side is a group of servers with its own quorum, as a forced recovery creates.
 //!
-//! - `one side`: two connected leaders of one lineage do not both keep serving.
-//! - `kept writes`: a server gives up an acknowledged write only after a command for that server.
+//! - `one side`: two connected leaders whose data comes from the same original ensemble do not both keep serving.
+//! - `kept writes`: a server discards an acknowledged write only after an administrator's command for that server.
 //! - `live side`: a site that was abandoned, restored or removed does not stop a side that serves.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,18 +14,19 @@ use crate::invariants::ledger::writes_of;
 use crate::invariants::{CheckResult, ensure};
 use crate::queue::Us;
 
-/// The writes of a server, as last seen.
+/// The writes that a server's tree contained when it was last inspected.
 #[derive(Debug)]
 struct Holding {
-    /// The process, and the epoch in which it served. The tree is read again only when this changes.
+    /// The server's incarnation (process start count) and serving epoch at the last inspection. The tree is read again only when
+    /// either changes.
     seen: (u64, Option<Epoch>),
-    /// `None` after a command that lets the server give up its data.
+    /// The numbers of the writes in the tree. `None` after an administrator's command that lets the server discard its data.
     writes: Option<BTreeSet<u32>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Oracles {
-    /// The time since which each pair of leaders has been serving while connected.
+    /// For each pair of connected leaders of the same ensemble, the time since which both have been serving.
     rivals: BTreeMap<(u8, u8), Us>,
     holdings: BTreeMap<u8, Holding>,
     /// A leader that must keep serving until the next disaster or command.
@@ -34,14 +35,14 @@ pub(super) struct Oracles {
 }
 
 impl Oracles {
-    /// Starts a new disaster or command, which lifts the requirement that a leader keeps serving. Returns whether the
-    /// previous one has had time to settle.
+    /// Records the start of a disaster or an administrator's command, after which no leader is required to keep serving. Returns
+    /// whether `SETTLE_US` has passed since the previous event.
     pub(super) fn begin_event(&mut self, now: Us) -> bool {
         self.protected = None;
         now >= std::mem::replace(&mut self.last_event, now) + SETTLE_US
     }
 
-    /// Permits server `sid` to give up its writes once.
+    /// Exempts server `sid` from the next check that it still has its acknowledged writes.
     pub(super) fn release(&mut self, sid: u8) {
         self.holdings
             .entry(sid)
@@ -50,14 +51,15 @@ impl Oracles {
 }
 
 impl Sites<'_> {
-    /// Requires the only leader to keep serving, if the site that is about to start can reach it and has none of its voters.
+    /// Called before `site` starts. Requires the current leader to keep serving, if it is the only leader, no site is cut off,
+    /// and `site` has none of its voters.
     pub(super) fn protect_against_start(&mut self, site: usize, was_settled: bool) {
         if let [(leader, status)] = self.leaders().as_slice()
             && was_settled
             && self.isolated.is_none()
             && !super::servers_of(site).any(|sid| self.has_removed(sid, *leader))
             && voters_of(status).into_iter().all(|sid| site_of(sid) != site)
-            // A starting site could also complete the quorum of a third side.
+            // Every other site must be down or follow this leader. Otherwise it could form a rival quorum with the starting site.
             && (0..super::SITES.len()).all(|other| other == site || self.is_down(other) || self.follows(other, *leader))
         {
             self.oracles.protected = Some(*leader);
@@ -71,14 +73,15 @@ impl Sites<'_> {
         })
     }
 
-    /// Whether the site registry of server `a` records a removal of server `b` that `b` does not know of.
+    /// Whether server `a` has recorded that the site of server `b` was removed from the ensemble, while `b` has not.
     pub(super) fn has_removed(&self, a: u8, b: u8) -> bool {
         let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
         let mut new = removals.iter().filter(|removal| !known.contains(removal));
         new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
     }
 
-    /// Before a partition between two leaders ends: if only one has removed the other's site, requires that one to keep serving.
+    /// Called before a partition between two leaders heals. If exactly one leader has removed the other's site from the ensemble,
+    /// that leader must keep serving.
     pub(super) fn protect_remover(&mut self, was_settled: bool) {
         if let [(a, _), (b, _)] = self.leaders().as_slice()
             && was_settled
@@ -132,8 +135,8 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Compares the tree of a server that begins to serve with its earlier one. A restart may lose unsynced writes, so it
-    /// begins a new comparison.
+    /// Checks that a server that begins to serve still has every acknowledged write that its tree had before. A restart may lose
+    /// unsynced writes, so trees are compared only within one process.
     fn check_kept_writes(&mut self, sid: u8) -> CheckResult {
         let checks = &self.world.cx.checks;
         let server = self.world.servers.get(&sid);

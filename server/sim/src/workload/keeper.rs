@@ -33,7 +33,8 @@ pub(crate) struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    /// Returns a random request that uses only announced features, or `None` if no part of the drawn one does.
+    /// Returns a random request that uses only the features that the server has announced. Returns `None` if every operation of
+    /// the drawn request needs a missing feature.
     pub(crate) fn request(&mut self) -> Option<Request> {
         match self.dice.between(0, 99) {
             0..=14 => {
@@ -51,7 +52,7 @@ impl Generator<'_> {
     }
 
     fn multi_read(&mut self) -> Option<Request> {
-        // A long multiRead runs outside the core, or exceeds the size limit.
+        // Rarely draw a long multiRead, to cover reads that run outside the core's lock and replies that exceed the size limit.
         let len = match self.dice.percent(3) {
             true => self.dice.log_uniform(20, 800),
             false => self.dice.between(1, 4),
@@ -134,7 +135,7 @@ impl Generator<'_> {
         ]
     }
 
-    /// Returns a write that only Keeper's dialect accepts outside a multi.
+    /// Returns a write to send on its own, outside a multi. Only ClickHouse Keeper's dialect allows that for these operations.
     fn lone_write(&mut self) -> KeeperWrite {
         let (path, version) = (self.path(), version(self.dice));
         match self.dice.between(0, 9) {
@@ -179,7 +180,8 @@ impl Generator<'_> {
         KeeperWrite::CreateIfNotExists(create_request(path, is_ephemeral.into(), &self.value))
     }
 
-    /// Returns the node's last committed `Stat`, with some fields left open and a few of them wrong.
+    /// Returns the node's last committed `Stat` for a `CheckStat` request. Random fields are set to the wildcard -1, and a few to
+    /// a wrong value.
     fn expected_stat(&mut self, path: &str) -> Stat {
         let mut stat = self.oracle.latest(path).map(Node::stat).unwrap_or_default();
         for field in [
@@ -221,7 +223,8 @@ impl Generator<'_> {
         path
     }
 
-    /// Returns a limit on the number of nodes, which is often near the size of a subtree.
+    /// Returns a node limit for a recursive list or remove. It is often near the size of a subtree, so that some requests exceed
+    /// it.
     fn limit(&mut self) -> u32 {
         let limits = [0, 1, 2, 3, 4, 1_000, 1_000, u32::MAX];
         self.dice.pick(&limits).unwrap_or(0)

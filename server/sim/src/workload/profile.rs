@@ -52,22 +52,22 @@ pub(crate) struct Bulk {
     pub payload: Payload,
     /// The number of writes that are left.
     pub count: u64,
-    /// The number of writes to send without a pause, before the others.
+    /// The number of initial writes that are sent in quick succession, before `pause_us` applies.
     pub burst: u64,
     pub pause_us: Us,
     pub in_flight_max: usize,
 }
 
-/// The behavior of a client in a degraded run.
+/// The steady load that a client generates in a run with lasting degradations, such as slow links or disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
-    /// Only pings.
+    /// The client sends only pings.
     Idle,
-    /// Reads, also while earlier reads are unanswered.
+    /// The client sends reads, without waiting for the replies to earlier ones.
     Reader,
     /// One write at a time: small values, values of up to `len_max` bytes, and multis.
     Writer { len_max: u64 },
-    /// Bulk writes, and then the behavior of a `Writer`.
+    /// The client sends a stream of pipelined writes, and then continues as a `Writer`.
     Bulk(Bulk),
 }
 

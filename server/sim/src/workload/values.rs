@@ -1,4 +1,4 @@
-//! The arguments that the requests of both dialects share.
+//! Generates the request arguments that the ZooKeeper workload and the ClickHouse Keeper workload share.
 
 use bytes::Bytes;
 use zk_wire::Acl;

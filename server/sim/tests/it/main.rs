@@ -76,7 +76,7 @@ fn five_server_runs_violate_no_invariant() {
 
 #[test]
 fn runs_with_backups_send_segments_of_the_log() {
-    // About one seed in twenty has a learner with a backup that falls far enough behind.
+    // Search many seeds: only about one in twenty has backups and a learner that falls far enough behind to need log segments.
     assert!((29..200).any(|seed| {
         let report = run_seed(&RunConfig {
             servers: None,
@@ -116,7 +116,7 @@ fn deferred_write_is_not_overtaken_by_the_close_of_its_local_session() {
     assert!(report.violation.is_none(), "{report:?}");
 }
 
-/// Regression seed: under an Apache leader with slow disks, a barrier takes longer than a lease lasts.
+/// Regression seed: under an Apache leader with slow disks, the write that renews session leases takes longer than a lease lasts.
 #[test]
 fn slow_lease_renewal_under_an_apache_leader_does_not_disconnect_a_client_without_ephemerals() {
     let report = run_seed(&RunConfig {

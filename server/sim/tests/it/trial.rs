@@ -1,4 +1,5 @@
-//! Tests the start of a member whose data directory is from a run without other voters.
+//! Tests a server that ran alone as a trial and then starts as an ensemble member. It must start empty, unless a client has
+//! written data.
 
 use zk_core::{HistoryState, Recovery};
 use zk_disk_executor::{RecoveryPolicy, recover};

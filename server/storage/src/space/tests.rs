@@ -1,4 +1,4 @@
-//! Tests the decisions of the space policy.
+//! Tests the policy that divides a volume's space between snapshots and logs.
 
 use super::*;
 

@@ -21,7 +21,7 @@ struct Model {
 /// Additional states that recovery may find if the crash interrupted an operation.
 #[derive(Debug, Clone, Default)]
 struct InFlightEffects {
-    /// A history that may have replaced the old one.
+    /// Set during a snapshot installation: the new history, which recovery may find instead of the old one.
     history: Option<Vec<Zxid>>,
     /// Set during a truncation: any prefix of the old history with at least this length is valid.
     at_least: Option<usize>,

@@ -96,7 +96,7 @@ fn recovery_tolerates_a_truncated_or_padded_log_tail_but_not_wrong_bytes() {
     check("padding", edit(LOG4, |d| d.resize(9000, 0)), Good(6, false));
     for cut in 1..RECORD {
         let to = record(3) - cut;
-        // A record starts with four zero bytes of its checksum. If no more is left, it looks like
+        // A record starts with the four high bytes of its checksum, which are zero. If the cut leaves only those, they look like
         // padding and not like a torn write.
         let torn = to > record(2) + 4;
         check("cut", edit(LOG4, |d| d.truncate(to)), Good(5, torn));
@@ -148,7 +148,8 @@ fn last_record_with_a_zeroed_start_is_a_torn_write_in_an_apache_log() {
     check("in one of Apache's", lost, Good(5, true));
 }
 
-/// A torn write cannot produce these patterns, and the damaged record may have been acknowledged.
+/// A torn write cannot leave a negative length, or a wrong checksum with more data after it. The damaged record may also have
+/// been acknowledged.
 #[test]
 fn bad_length_or_checksum_with_trailing_data_in_the_last_record_is_corruption() {
     check(
@@ -163,7 +164,8 @@ fn bad_length_or_checksum_with_trailing_data_in_the_last_record_is_corruption() 
     check("last checksum, and more behind it", more, CorruptIn(LOG4));
 }
 
-/// The record may have been acknowledged, and this may be its only copy among the voters of the next election.
+/// Recovery must not discard the damaged record: it may have been acknowledged, and no other voter of the next election may have
+/// it.
 #[test]
 fn bit_flip_in_the_last_log_record_is_corruption_and_not_a_torn_write() {
     // Vary whether the record is alone in its file, whether the file is preallocated, and whether Apache wrote it.
@@ -407,7 +409,7 @@ fn any_bit_flip_or_truncation_of_a_log_or_snapshot_is_detected_or_harmless() {
                 |d| d[at] ^= 1 << (at % 8),
                 6,
             );
-            // Records that are cut off the last log look as if they had never been written.
+            // Truncating the last log (records 4 to 6) is undetectable, so recovery may return as few as three records.
             let least = if path == LOG4 { 3 } else { 6 };
             check_detected_or_harmless(&format!("cut to {at}"), path, |d| d.truncate(at), least);
         }
@@ -530,7 +532,7 @@ fn zeroed_sector_is_a_torn_write_only_near_the_end_of_the_log() {
             Err(StorageError::Corrupt { .. }) => assert!(!torn, "{sector}"),
             Err(e) => panic!("{sector}: {e}"),
         }
-        // A flipped bit counts as corruption in every sector.
+        // Unlike a zeroed sector, a flipped bit must be reported as corruption, whichever sector it is in.
         let mut data = good.clone();
         data[(sector - 1) * 512 + 100] ^= 1;
         fs.put(LOG1, &data);

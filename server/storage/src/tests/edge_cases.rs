@@ -98,7 +98,8 @@ fn log_file_is_preallocated_in_fixed_steps_before_it_fills() {
         storage.flush().unwrap();
         let len = fs.get(LOG).len() as u64;
         let free = len - storage.log_file_len();
-        // The file is extended while at least one page of preallocated space is left.
+        // The log must be extended early enough that more than one page of preallocated space is always left, and by only one
+        // step.
         assert!(free > 4096 && free <= 4096 + step, "{n}: {free}");
         lengths.push(len);
     }

@@ -1,4 +1,5 @@
-//! Tests that a purge hold keeps files from being purged, but never lets the server run out of disk space.
+//! Tests the purge hold, by which a backup agent keeps files that it has not uploaded yet. A hold must never let the server run
+//! out of disk space.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -9,7 +10,8 @@ use crate::{Storage, files, hold};
 
 const DIR: &str = "/data/version-2";
 
-/// Logs these transactions with a snapshot after each, and returns the counter of the oldest snapshot that remains.
+/// Logs a transaction for each zxid counter in `counters`, with a snapshot after each. Returns the counter of the oldest snapshot
+/// that survives the purges.
 fn oldest_after(storage: &mut Storage<MemFs>, counters: RangeInclusive<u32>) -> u32 {
     for zxid in counters.map(|counter| z(1, counter)) {
         log(storage, &[zxid]);
@@ -21,7 +23,8 @@ fn oldest_after(storage: &mut Storage<MemFs>, counters: RangeInclusive<u32>) -> 
     snapshots.pop().unwrap().zxid.counter()
 }
 
-/// Returns a storage at transaction 9 that retains two snapshots, and has a purge hold at transaction 2.
+/// Returns a storage at transaction 9 that normally retains two snapshots, but keeps all from transaction 2 on for a backup
+/// agent.
 fn held() -> (MemFs, Storage<MemFs>) {
     let fs = MemFs::default();
     fs.mount(Path::new("/data"), 1 << 30);

@@ -34,7 +34,7 @@ fn records_that_are_appended_during_a_read_are_not_damage() {
     let mut zxids = records
         .unwrap()
         .map(|record| record.unwrap().txn.header.zxid);
-    // This buffers the zeros after the first record.
+    // Reading the first record also buffers the preallocated zeros after it, which the next appends overwrite on disk.
     assert_eq!(zxids.next(), Some(z(1, 1)));
     log(&mut storage, &[z(1, 2), z(1, 3), z(1, 4)]);
     assert_eq!(zxids.collect::<Vec<_>>(), [z(1, 2), z(1, 3)]);

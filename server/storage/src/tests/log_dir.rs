@@ -10,7 +10,7 @@ fn separate() -> StorageConfig {
     }
 }
 
-/// A snapshot at the first transaction, and a second transaction in the separate log.
+/// Returns a disk with a snapshot of the first transaction, and a second transaction in a separate `dataLogDir`.
 fn written() -> MemFs {
     let fs = MemFs::default();
     let (mut storage, ..) = start(&fs, separate()).unwrap();

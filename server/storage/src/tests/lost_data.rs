@@ -1,4 +1,4 @@
-//! Tests the detection of lost transactions, and the preservation of replaced ones.
+//! Tests that recovery detects lost transactions, and that transactions which a leader's history replaces are kept on disk.
 
 use zk_wire::timeline::Term;
 

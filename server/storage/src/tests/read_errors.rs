@@ -7,7 +7,8 @@ use super::{History, config, log, start, z};
 use crate::mem_fs::MemFs;
 use crate::{Storage, StorageConfig, StorageError};
 
-/// Makes each read of `act` fail in turn. `act` must return that I/O error and leave the disk unchanged.
+/// Runs `act` once for each file read that it makes, with that read failing. `act` must return the I/O error and leave the disk
+/// unchanged.
 #[track_caller]
 fn each_read_fails<T>(
     prepare: impl Fn() -> (MemFs, T),

@@ -81,7 +81,7 @@ fn fill_retries_interrupted_reads_and_returns_other_errors() {
     assert!(fill(&mut fails, &mut out).is_err());
 }
 
-/// Uses a regular file in place of a directory, so that the check also fails for root.
+/// Uses a regular file instead of a read-only directory, to which root could still write.
 #[test]
 fn check_writable_on_a_regular_file_fails_with_permission_denied() {
     let file = tempfile::NamedTempFile::new().unwrap();

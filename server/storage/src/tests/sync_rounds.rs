@@ -1,10 +1,11 @@
-//! Tests how many serial fsyncs it takes to join a leader, and that the concurrent ones need no order.
+//! Tests how many serial rounds of fsyncs a server needs to join a leader, and that the fsyncs of one round may finish in any
+//! order.
 
 use zk_wire::timeline::Term;
 
 use super::*;
 
-/// The timeline of `epoch`, if each earlier epoch has two transactions.
+/// Returns the timeline (the list of leader terms) up to `epoch`, with two transactions in each earlier epoch.
 fn timeline(epoch: u32) -> Timeline {
     let mut timeline = Timeline::default();
     for n in 1..=epoch {
@@ -26,7 +27,7 @@ fn layouts() -> [StorageConfig; 2] {
     })
 }
 
-/// Makes the calls of a learner that receives one transaction.
+/// Makes the storage calls of a learner that joins a leader in a new epoch and receives one transaction.
 fn join(storage: &mut Storage<MemFs>, timeline: &Timeline) -> Result<(), StorageError> {
     let zxid = Zxid::new(timeline.epoch, 1);
     storage.prepare_epoch(timeline.epoch, timeline.clone())?;
@@ -115,7 +116,8 @@ fn writing_accepted_or_current_epoch_makes_the_recovered_log_survive_a_power_los
     }
 }
 
-/// Cuts the power after `calls` calls of a rejoin, and checks the next recovery. Returns whether the rejoin was complete.
+/// Restarts and rejoins a leader, and cuts the power after `calls` file system calls. Checks that recovery finds the new epoch
+/// only together with its log and timeline. Returns whether the rejoin was complete.
 fn interrupt(
     fs: &MemFs,
     config: &StorageConfig,

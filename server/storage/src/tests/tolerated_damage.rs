@@ -52,7 +52,7 @@ fn damaged_snapshot_newer_than_the_log_fails_recovery() {
             .unwrap()
     };
     let mut job = job_of(&[six(), vec![z(1, 7)]].concat());
-    // The trailer may name an earlier zxid than the file name does.
+    // Give the snapshot's trailer an earlier zxid than its file name. Recovery must still require the log to reach the later one.
     job.sections.digest.0 = z(1, 3);
     job.run().unwrap();
     flip(&fs, &format!("{DIR}/snapshot.100000007"), 50);
@@ -63,7 +63,8 @@ fn damaged_snapshot_newer_than_the_log_fails_recovery() {
     assert_eq!(fs.all(), before);
 }
 
-/// An Apache leader names its first snapshot after its new epoch. Only the trailer shows the last transaction in it.
+/// An Apache leader names its first snapshot after its new epoch, with counter 0. Only the snapshot's trailer shows its last
+/// transaction, which the log must reach.
 #[test]
 fn damaged_epoch_start_snapshot_is_skipped_only_if_the_log_covers_it() {
     for (held, is_enough) in [(z(1, 6), true), (z(1, 7), false), (Zxid::ZERO, false)] {
@@ -91,7 +92,8 @@ fn log_damage_below_the_snapshot_zxid_is_ignored() {
 
 #[test]
 fn a_damaged_last_record_is_ignored_only_when_the_snapshot_has_it() {
-    // The log ends with the record `last` of its second file, which is transaction 4 + `last`.
+    // `last` is the index of the final record in the second log file (transaction 4 + `last`). `snapshot` is the number of
+    // transactions in the snapshot.
     for (last, snapshot) in [(0, 3), (0, 4), (0, 6), (2, 5), (2, 6)] {
         for at in record(last)..record(last + 1) - 1 {
             let name = format!("byte {at}, snapshot of {snapshot}");

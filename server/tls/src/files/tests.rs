@@ -274,7 +274,7 @@ type Identify = fn(&[u8], &str) -> Result<Identity, KeyStoreFault>;
 
 #[test]
 fn corrupt_store_is_rejected_or_yields_original_chain() {
-    // Few iterations, so that this many tries take little time.
+    // Rewrite the PKCS#12 store with one key derivation iteration, so that loading many corrupted copies is fast.
     let archive = p12_keystore::Pkcs12Archive::from_pkcs12(&raw("java-17.p12"), PASSWORD).unwrap();
     let chain = archive.certs.iter().map(|bag| bag.cert.clone());
     let key = archive.keys.first().unwrap().key.clone();

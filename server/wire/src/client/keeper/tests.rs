@@ -38,7 +38,7 @@ fn decode(text: &str) -> Result<Option<Request>, DecodeError> {
     Request::decode_keeper(OpCode::from_wire(header.op).unwrap(), body, 1000)
 }
 
-/// Checks both directions, and that no truncation of the request decodes.
+/// Checks that the hex `text` decodes to `request`, that `request` encodes to `text`, and that no truncation of `text` decodes.
 #[track_caller]
 fn check_request(text: &str, request: &Request) {
     assert_eq!(decode(text), Ok(Some(request.clone())), "{text}");
@@ -50,7 +50,7 @@ fn check_request(text: &str, request: &Request) {
     }
 }
 
-/// Returns the opcode, the bytes after the path, and the meaning of each read.
+/// Returns a test case for each kind of read: the opcode in hex, the hex bytes after the path, and the decoded request.
 fn reads() -> Vec<(&'static str, &'static str, KeeperRead)> {
     use ListFilter::{All, Ephemeral, Persistent};
     let detailed = |filter, with_stat, with_data| ReadKind::DetailedList {
@@ -94,7 +94,8 @@ fn reads() -> Vec<(&'static str, &'static str, KeeperRead)> {
     cases.map(read).into()
 }
 
-/// Returns the opcode, the bytes after the path, and the meaning of each write. The first is an ordinary check.
+/// Returns a test case for each kind of write: the opcode in hex, the hex bytes after the path, and the decoded request. The
+/// first case is ZooKeeper's standard `check`.
 fn writes() -> Vec<(&'static str, String, KeeperWrite)> {
     let (path, version) = (|| "/a".to_owned(), 7);
     let create = CreateRequest {

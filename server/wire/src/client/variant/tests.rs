@@ -6,7 +6,7 @@ use super::*;
 use crate::client::{ConnectRequest, ConnectResponse};
 use crate::frame::take_frame;
 
-/// A connect request after the version and the inserted bytes, with a timeout of 30 s.
+/// The part of a connect request that all handshake variants share, from the last seen zxid on. Its session timeout is 30 s.
 const CONNECT_TAIL: &str =
     "0000000000000000 00007530 0000000000000000 00000010 00000000000000000000000000000000 01";
 
@@ -25,7 +25,7 @@ fn captured_block() -> BytesMut {
     hex(&format!("{FLAGS_BLOCK_HEAD}{FLAGS_REQUEST}"))
 }
 
-/// Returns a block with a valid checksum. `covered` begins with the method.
+/// Returns a compression block: a valid checksum, followed by the hex bytes `covered`, which begin with the compression method.
 fn sealed(covered: &str) -> Vec<u8> {
     [&block::checksum(&hex(covered))[..], &hex(covered)].concat()
 }

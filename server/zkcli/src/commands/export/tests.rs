@@ -1,4 +1,4 @@
-//! Tests the export of generated trees, with names, values and ACLs that only other servers would have.
+//! Tests the export of generated trees, including names, values and ACLs that only other server implementations would store.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ impl FakeTree {
         self.add(parent, name, data, vec![Acl::world(ALL)])
     }
 
-    /// Completes `work`. Whenever it is blocked, one round trip answers all of its requests.
+    /// Polls `work` to completion. Whenever it is blocked, answers all of its pending requests and counts one round trip.
     fn run<T>(&self, work: impl Future<Output = T>) -> T {
         let (mut work, woken) = (pin!(work), Arc::<Woken>::default());
         let waker = woken.clone().into();
