@@ -34,7 +34,8 @@ const FAILURES: [&str; 5] = [
     "SSLException",
 ];
 
-/// Apache logs this message if a peer presents no certificate. A peer that is still starting can also cause it once.
+/// Apache logs this message if a peer presents no certificate. A peer that is still starting can also cause it once, so only
+/// repeated occurrences count as a rejection.
 const SILENT_FAILURE: &str = "Exception reading or writing challenge";
 const SILENT_FAILURES_MIN: usize = 4;
 

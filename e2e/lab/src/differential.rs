@@ -127,7 +127,8 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
 }
 
 impl Comparison {
-    /// Adds rounds until there is a verdict, or the deadline has passed.
+    /// Runs the fault schedule on Apache and on the compared ensemble repeatedly, until there is a verdict or
+    /// the deadline has passed.
     fn complete(&mut self, store: &Store) -> Result<()> {
         let mut schedule = Schedule::generate(self.seed);
         while self.verdict() == Verdict::Undecided {
@@ -188,7 +189,8 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
     Ok(())
 }
 
-/// Prints the total of each measure. Only first rounds count, because the repeated schedules are a biased sample.
+/// Prints the total of each measure over all schedules. Only each schedule's first run counts: a schedule is repeated only if it
+/// looked worse than on Apache, so the repetitions would bias the totals.
 fn print_sums(lineup: Lineup, rounds: &[&[Measurements; 2]]) {
     if rounds.is_empty() {
         return;

@@ -25,16 +25,16 @@ const BATCH_LEN: usize = 32;
 /// If an ensemble accepts this many znodes, the test concludes that it enforces no limit.
 const NODES_MAX: usize = 50_000;
 
-/// The part of a node that takes the space.
+/// The part of each znode that is made large in order to fill the ensemble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// A large value.
+    /// Each znode has a large value.
     Data,
-    /// A long name.
+    /// Each znode has a long name.
     Paths,
-    /// A long ACL that no other node has.
+    /// Each znode has a long, unique ACL.
     Acls,
-    /// An ephemeral znode with a long name, which the index of ephemerals stores a second time.
+    /// Each znode is ephemeral and has a long name, which the server stores a second time in its index of ephemerals.
     Ephemerals,
 }
 
@@ -79,7 +79,7 @@ impl Shape {
     }
 }
 
-/// The nodes that have filled an ensemble.
+/// The znodes that were created until the ensemble refused more, and the session that created them.
 #[derive(Debug)]
 pub struct Fill {
     shape: Shape,
@@ -118,7 +118,8 @@ impl Fill {
         self.created.len()
     }
 
-    /// Rewrites all values of [`Shape::Data`] `rounds` times, in the reverse of the order in which a snapshot saves them.
+    /// Overwrites the value of every created znode `rounds` times, in the reverse of the order in which a snapshot saves them.
+    /// Meant for znodes with large values ([`Shape::Data`]).
     ///
     /// # Errors
     /// Fails if a write fails or stays refused.
@@ -133,7 +134,8 @@ impl Fill {
         batches.try_for_each(|batch| until_accepted(&mut client, batch, set))
     }
 
-    /// Shrinks scattered values of [`Shape::Data`] twice, which leaves gaps in the heap that the new values cannot use.
+    /// Fragments the servers' heaps by shrinking a scattered subset of the large values ([`Shape::Data`]) in two passes. That
+    /// leaves gaps that the new values cannot reuse.
     pub(crate) fn fragment(&self, address: SocketAddr) -> Result<()> {
         let mut client = Client::resume(address, TIMEOUT, &self.session)?;
         for round in 1..=2 {

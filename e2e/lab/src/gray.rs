@@ -1,9 +1,9 @@
 //! Gray failure tests: the leader stays up and responds, but its disk hangs or is slow, or one of its ports drops
 //! packets in one direction. The other servers are a healthy quorum, so writes must continue. Requires root.
 //!
-//! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file
-//! system. The bound is absolute, because Apache's servers can stop writing under these failures. `differential` covers
-//! the other roles.
+//! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file system. Pauses
+//! in writes are checked against a fixed limit, not against Apache, whose servers can stop writing under these failures. The
+//! `differential` test covers such failures on followers and observers.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -125,7 +125,7 @@ fn inject(
     lab.wait_writes(20)
 }
 
-/// The longest time without an acknowledged write while the failure lasts.
+/// Observes the write load for the duration of the injected failure, and returns the longest time without an acknowledged write.
 fn longest_gap(lab: &Lab) -> Result<Duration> {
     let load = lab.load().context("there is no load")?;
     let began = Instant::now();
@@ -140,8 +140,9 @@ fn longest_gap(lab: &Lab) -> Result<Duration> {
     Ok(longest)
 }
 
-/// Writes large values until the leader steps down. The followers commit without the leader's disk, so it steps down
-/// only once its backlog of at most 128 MiB is full. Each write must succeed within [`GAP_MAX`].
+/// Writes large values until the leader, whose disk is faulty, steps down. The followers commit without the
+/// leader's disk, so it steps down only once its queue of unwritten transactions (at most 128 MiB) is full.
+/// Each write must succeed within [`GAP_MAX`].
 fn fill_backlog(lab: &mut Lab, leader: u8) -> Result<()> {
     let follower = lab.server(leader % 3 + 1)?.client_address();
     let value = vec![0; 1_000_000];

@@ -45,10 +45,11 @@ const CALM: Duration = Duration::from_millis(700);
 /// Timeout for clients to receive responses again after the last fault.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(30);
 
-/// Session and reply timeouts to choose from. With the shorter one, clients may abandon a suspended connection.
+/// The session and reply timeouts from which one is chosen for the clients. With the shorter one, a client may give up on a
+/// connection that its server keeps open during an election.
 const CLIENT_LIMITS: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(8)];
 
-/// Settings that enable connection suspension during elections, and leadership transfer.
+/// The settings that keep client connections open during an election, and that enable leadership transfer.
 const HOLD: [&str; 2] = ["quorate.hold.timeMaxMs=5000", "quorate.handOver=true"];
 
 /// Command-line options of the linearizability tests.
@@ -78,7 +79,7 @@ pub struct Summary {
     pub operations: usize,
     /// Number of operations whose outcome is unknown.
     pub open: usize,
-    /// Reads left out, because an Apache server answered them under a deposed leader.
+    /// Number of reads excluded from the check as possibly stale, because an Apache server answered them under a deposed leader.
     pub deposed: usize,
     /// Number of distinct znodes.
     pub keys: usize,
@@ -86,7 +87,8 @@ pub struct Summary {
     pub faults: Counts,
 }
 
-/// Tests each mix of servers for its share of the duration, first without and then with connection suspension during elections.
+/// Runs the linearizability test on each mix of Apache and Quorate servers, dividing the duration evenly. Each mix runs twice:
+/// with client connections closed during elections, and with them kept open.
 ///
 /// # Errors
 /// Fails if a history is not linearizable, the digests differ, or a server does not recover. The error names the

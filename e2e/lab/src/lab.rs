@@ -70,7 +70,8 @@ impl Lab {
         Self::with_client_hosts(mix, settings, seed, 0)
     }
 
-    /// Like [`Lab::in_network`], with `hosts` more namespaces for clients. Their numbers follow the servers' ids.
+    /// Like [`Lab::in_network`], with `hosts` additional network namespaces for clients, numbered from the
+    /// last server id plus one.
     pub(crate) fn with_client_hosts(
         mix: &Mix,
         settings: &Settings,
@@ -150,7 +151,7 @@ impl Lab {
         self.ensemble.wait_serving()
     }
 
-    /// Like [`Lab::start_servers`], and restarts Apache servers that crash because of a known bug.
+    /// Starts the stopped servers and waits until all serve. Restarts any Apache server that crashes from a known Apache bug.
     ///
     /// # Errors
     /// As [`Ensemble::wait_serving_again`].
@@ -185,7 +186,7 @@ impl Lab {
         load.wait_progress(more, START_LIMIT)
     }
 
-    /// Like [`Lab::wait_writes`], and restarts Apache servers that crash because of a known bug.
+    /// Waits until `more` further writes are acknowledged. Restarts any Apache server that crashes from a known Apache bug.
     ///
     /// # Errors
     /// As [`Lab::wait_writes`] and [`Ensemble::start_ended`].

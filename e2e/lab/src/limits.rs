@@ -39,7 +39,7 @@ const LATENCY_MAX: Duration = Duration::from_secs(5);
 /// Time for which the other servers are paused, so that the ensemble has no leader.
 const LEADERLESS: Duration = Duration::from_secs(4);
 
-/// Timeout for the watches to reach their limit.
+/// Timeout for the load generator to set so many watches that the servers refuse more.
 const FILL_MAX: Duration = Duration::from_secs(60);
 
 /// Timeout for the servers to release all resources after the load stops.
@@ -181,7 +181,8 @@ fn apply_pressure(
     let (sessionless, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
         .iter()
         .partition(|part| **part == PressureKind::Silent);
-    // Set the watches first. A watch on a long path is a large request, which would wait behind the incomplete requests.
+    // Start the watch load first. A watch on a long path is a large request, and would queue behind the large requests that
+    // another load leaves half-sent.
     let (watchers, clients): (Vec<PressureKind>, Vec<PressureKind>) = clients
         .iter()
         .partition(|part| **part == PressureKind::Watches);

@@ -1,7 +1,7 @@
 //! Tests that damage to one of three data directories loses no acknowledged write, although another server lags.
 //!
-//! Only the third, healthy server then has all writes. Each kind of damage is crossed with the former role of the
-//! damaged server and with the server that starts last. Apache's servers run the same cases for comparison.
+//! Only the third, healthy server then has all writes. Each kind of damage is tested with the damaged server as former leader and
+//! as former follower, and with each server starting last. Apache's servers run the same cases for comparison.
 
 mod case;
 mod fixture;

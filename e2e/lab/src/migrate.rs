@@ -86,7 +86,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         properties,
         ..Settings::default()
     };
-    // With `--empty`, each server has a spare that joins in its place.
+    // With `--empty`, allocate twice as many servers: each member is replaced by a spare that joins with an empty data directory.
     let servers = usize::from(arguments.servers) * if arguments.empty { 2 } else { 1 };
     Lab::on_loopback(&vec![arguments.from; servers], &settings, 1)?.run(|lab| {
         if arguments.empty {

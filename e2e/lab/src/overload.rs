@@ -31,7 +31,7 @@ const SCALE: usize = 10;
 /// grow 100 times.
 const GROWTH_MAX: u32 = 25;
 
-/// CPU times below this floor are mostly noise.
+/// A smaller CPU time at scale 1 is rounded up to this value before it is compared with scale 10, because it is mostly noise.
 const CPU_FLOOR: Duration = Duration::from_millis(200);
 
 /// Maximum allowed request latency for the well-behaved clients.

@@ -40,7 +40,7 @@ pub struct Summary {
     pub led: [u32; 2],
     /// Number of leaders killed.
     pub losses: u32,
-    /// Number of leader kills after which the change took effect without a retry.
+    /// Number of reconfigurations that took effect without a retry, although the leader was killed during the request.
     pub survived: u32,
     /// Number of acknowledged znodes that were verified at the end.
     pub nodes: usize,

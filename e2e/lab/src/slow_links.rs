@@ -21,7 +21,7 @@ use crate::or_all;
 use holder::Holder;
 use trial::HOSTS;
 
-/// The fault during the holders' backlog.
+/// The fault to inject while the clients that hold locks work off a backlog of requests and events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Case {
     /// The holders' links have outages of three seconds.

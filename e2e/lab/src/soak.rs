@@ -27,8 +27,8 @@ use crate::lab::{Lab, alarms, check};
 
 const RESTART_INTERVAL_MINUTES: usize = 3;
 
-/// A run of at least this length must see files purged. The clients reach the default `snapCount` in eight minutes, and
-/// the fourth snapshot at the latest makes a log obsolete.
+/// In a run of at least this length, the servers must purge old snapshots and logs. The load causes a snapshot at least every
+/// eight minutes (the default `snapCount`), and by the fourth snapshot a log is obsolete.
 const PURGE_DUE_MINUTES: usize = 40;
 
 /// The options of the soak test.
@@ -138,8 +138,8 @@ fn configure_from_manual(ensemble: &Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Restarts either server 2 while server 1 leads, or server 3 while it leads itself. Over four turns,
-/// each gets one SIGTERM and one SIGKILL.
+/// Restarts one server: in even turns server 3 as the leader, and in odd turns server 2 as a follower of server 1. Over four
+/// turns, each of the two gets one SIGTERM and one SIGKILL.
 fn restart(lab: &mut Lab, turn: usize) -> Result<()> {
     let (id, successor) = if turn.is_multiple_of(2) {
         (3, 3)
@@ -170,7 +170,8 @@ fn sample_process(samples: &mut Samples, name: &str, process: &Process) -> Resul
     Ok(())
 }
 
-/// Kills the clients. Checks that they leave nothing but their writes, on the servers and in a restore of the backup.
+/// Kills the clients, and checks that their sessions and watches disappear, and that every server and a restore of the backup
+/// have their acknowledged writes.
 fn check_data(ensemble: &Ensemble, clients: Clients, agent: &Agent) -> Result<()> {
     let ledger = clients.kill();
     for server in &ensemble.servers {

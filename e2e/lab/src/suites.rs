@@ -192,7 +192,8 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     Ok(())
 }
 
-/// Checks that all steps of an application passed on both implementations. A client library's own tests may fail.
+/// If `suite` tests an application, checks that all its steps passed on both Apache and Quorate. A client library's test suite is
+/// exempt, because some of its tests may fail on Apache too.
 fn check_steps(suite: Suite, comparison: &Comparison) -> Result<()> {
     let steps = [failed(&comparison.apache), failed(&comparison.quorate)].concat();
     ensure!(

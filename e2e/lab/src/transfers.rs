@@ -97,7 +97,7 @@ impl LeaderChangeKind {
 pub(crate) struct LeaderChange {
     what: LeaderChangeKind,
     at: Instant,
-    /// The server that was stopped.
+    /// The server that was stopped to cause this leader change, or `None` for a leadership transfer.
     gone: Option<u8>,
 }
 

@@ -2,7 +2,7 @@
 
 use super::pki::{CA, P256};
 
-/// Host name that the servers use for peer connections in cases with `dials_by_name`.
+/// Host name with which the servers connect to each other, in the cases that use a name instead of an IP address.
 pub(super) const HOST: &str = "zk1.test.localhost";
 
 /// The trust anchor in the trust store.
@@ -10,14 +10,14 @@ pub(super) const HOST: &str = "zk1.test.localhost";
 pub(super) enum Anchor {
     Root,
     RootAboveIntermediate,
-    /// The root, with an intermediate certificate that is not a CA.
+    /// The trust store has the root CA, but the chain's intermediate certificate is not marked as a CA.
     RootAboveLeaf,
     Intermediate,
     SelfSigned,
-    /// The leaf certificate itself, without its issuer.
+    /// The trust store has the leaf certificate itself, but not its issuer.
     Leaf,
     TwoRootsOfOneName,
-    /// A CA with the issuer's name but a different key.
+    /// The trust store has only a CA with the same name as the real issuer, but a different key.
     Namesake,
 }
 
@@ -55,8 +55,8 @@ pub(super) struct Case {
     pub(super) dials_by_name: bool,
     /// Additional `zoo.cfg` lines.
     pub(super) settings: &'static [&'static str],
-    /// The cause that Quorate must log when it rejects the certificate from a client, and from a peer. `None` if
-    /// accepted.
+    /// The reason that Quorate must log for rejecting the certificate: first when a client presents it, then when a peer server
+    /// does. `None` means that Quorate must accept it.
     pub(super) refused: [Option<&'static str>; 2],
     /// A phrase that docs/reference/certificates.md must contain if Apache's results differ.
     pub(super) documented: Option<&'static str>,

@@ -17,7 +17,7 @@ pub(super) struct Files {
     pub(super) has_password: bool,
     pub(super) trust_store: PathBuf,
     pub(super) revocations: Option<PathBuf>,
-    /// The server's default key store, used while the case is tested as a client certificate.
+    /// A key store with the default certificate, which the server uses while a client presents the certificate under test.
     pub(super) usual_key_store: PathBuf,
     /// `openssl s_client` arguments that present the certificate of the case.
     pub(super) client_arguments: Vec<OsString>,

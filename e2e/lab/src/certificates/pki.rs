@@ -26,7 +26,7 @@ pub(super) struct CertificateSpec<'a> {
     pub(super) key: &'a str,
     /// Lines of an extension file. Without any, OpenSSL before 3.2 makes X.509 version 1.
     pub(super) extensions: &'a str,
-    /// The name of the issuer's files; `None` for a self-signed certificate.
+    /// The `NAME` of the issuer's `NAME.crt` and `NAME.key`, or `None` for a self-signed certificate.
     pub(super) issuer: Option<&'a str>,
     /// Additional `openssl x509` arguments, such as the signature digest.
     pub(super) signature: &'a str,
@@ -84,7 +84,8 @@ impl Pki {
         Ok(self.path(name))
     }
 
-    /// Writes `ca.crl`, in which the CA `ca` revokes the certificates of these names.
+    /// Writes the revocation list `ca.crl`, in which the default CA revokes `NAME.crt` for each of `names`.
+    /// `more` has additional `openssl ca` arguments.
     pub(super) fn revoke(&self, names: &[&str], more: &str) -> Result<()> {
         fs::write(self.path("index"), "")?;
         fs::write(self.path("number"), "01")?;

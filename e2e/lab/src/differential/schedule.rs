@@ -1,7 +1,9 @@
-//! Generates the settings, clients and faults of a seed. All times are in milliseconds.
+//! Generates a schedule (the server settings, clients and faults of one test run) from a random seed. All
+//! times are in milliseconds.
 //!
-//! Servers are named by *position*, their role at the start: 0 is the leader, then come the followers, then the observer.
-//! The main fault and its scope are stratified, so that 60 consecutive seeds have every combination. The rest is random.
+//! Servers are named by *position*, their role at the start: 0 is the leader, then come the followers, then the observer. The
+//! seed's value selects the kind of the main fault and the servers that it hits, so that 60 consecutive seeds cover every
+//! combination. The rest is random.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -12,13 +14,13 @@ use quorate_testkit::random::Random;
 use crate::lab::drivers::{LIBRARIES, Library};
 use crate::lab::injector::{Cut, Effect, FOREVER, Fault};
 
-/// Number of fault families that [`effect`] generates.
+/// Number of fault families (delay, packet loss, slow disk and so on) that [`effect`] can generate.
 const FAMILIES: u64 = 10;
 
 /// Number of schedule kinds: one for each fault family, and two with a permanent fault.
 const STRATA: u64 = FAMILIES + 2;
 
-/// Number of writes in the burst with which each client library begins [`Traffic::Flood`].
+/// Number of writes that each client library sends at once when the faults begin, under the [`Traffic::Flood`] load.
 const FLOOD_BURST: u64 = 80;
 
 /// Size of a write of [`Behavior::Bulk`] in kilobits.
@@ -44,11 +46,11 @@ pub(super) enum Behavior {
     IdleHolder,
     /// Holds a lock, and keeps sending reads without waiting for their replies.
     BusyHolder,
-    /// Writes one large value each second.
+    /// A client that writes a value of `bytes` bytes each second.
     Large {
         bytes: u64,
     },
-    /// Sends one multi each second.
+    /// A client that sends a `multi` request with `operations` writes each second.
     Multi {
         operations: u64,
     },
@@ -57,9 +59,9 @@ pub(super) enum Behavior {
         burst: u64,
         interval: u64,
     },
-    /// Stays with one server and lists the locks, like the next waiter of a lock recipe.
+    /// A client that stays with one server and keeps listing the lock znodes, to see when another client could take a lock.
     Rival,
-    /// Stays with one server and writes, to detect that server's recovery.
+    /// A client that stays with one server and keeps writing, to detect when that server has recovered.
     Probe,
 }
 
@@ -83,14 +85,15 @@ pub(super) struct ClientSpec {
     pub(super) timeout: u64,
 }
 
-/// The load in addition to the idle clients, writers and lock holders.
+/// The extra client load of a schedule, in addition to the idle clients, writers and lock holders that every schedule has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Traffic {
     Light,
     Large,
-    /// Large requests, a burst of 12 MB, and then 20 Mbit/s.
+    /// A load that saturates a slow link: large requests, plus bulk writes that begin with a burst of 12 MB
+    /// and continue at 20 Mbit/s.
     Flood,
-    /// A tree of 20 MB, and steady writes of 10 Mbit/s.
+    /// A load of steady writes at 10 Mbit/s, on a tree that is filled with 20 MB beforehand.
     Steady,
 }
 
@@ -191,13 +194,14 @@ impl Schedule {
         peaks.min().unwrap_or_default()
     }
 
-    /// The same schedule, except that the last server loses its network just before the peak of the faults. Until then
-    /// no server can tell the two schedules apart. So if two clients hold one lock here, it was unsafe to keep serving
-    /// the lock holders in the original schedule too.
+    /// Returns a harsher copy of this schedule, in which the last server also loses its network just before it lags furthest
+    /// behind the leader. Until then no server can tell the two schedules apart. So if two clients hold one lock in the copy, it
+    /// was unsafe to keep serving the lock holders in the original too.
     pub(super) fn escalated(&self) -> Self {
         let (mut schedule, last) = (self.clone(), self.positions(1));
         let at = self.peak().saturating_sub(100);
-        // A kazoo client that keeps sending never times out, so no server can protect its lock (see `add_clients`).
+        // Remove the busy kazoo lock holders. A kazoo client that keeps sending never times out, so when cut off it would assume
+        // that it still holds its lock, whatever the server does.
         schedule
             .clients
             .retain(|c| (c.library, c.behavior) != (Library::Kazoo, Behavior::BusyHolder));
@@ -212,7 +216,8 @@ impl Schedule {
                 });
             }
         }
-        // End the bandwidth limit early. A saturated link would delay the commit of a session expiry, and so hide a lock overlap.
+        // End the bandwidth limit early. A saturated link would delay the commit of a session expiry, and so hide a lock overlap
+        // (a client that assumes it holds a lock that is already released).
         for fault in &mut schedule.faults {
             if matches!(fault.effect, Effect::Bandwidth { .. }) && fault.time.contains(&at) {
                 fault.time.end = self.peak();
@@ -222,7 +227,8 @@ impl Schedule {
         schedule
     }
 
-    /// Whether the trial measures watch latency, which is comparable only under faults that slow all writes evenly.
+    /// Whether to measure watch latency under this schedule. Apache's and Quorate's latencies are comparable only if every fault
+    /// is a network delay or a slow disk, which slow all writes evenly.
     pub(super) fn has_watchers(&self) -> bool {
         let is_even =
             |fault: &Fault| matches!(fault.effect, Effect::Delay { .. } | Effect::SlowDisk { .. });
@@ -285,7 +291,8 @@ impl Schedule {
         }
     }
 
-    /// Adds a permanent degradation of all servers, during which the leader is killed or partitioned.
+    /// Adds faults that force an election under bad conditions: all servers permanently have slow disks, slow or lossy links, or
+    /// stalls, and then the leader is killed or partitioned.
     fn add_degraded_election(&mut self, random: &mut Random, variant: u64) {
         let lasting = match variant % 5 {
             0 => {
@@ -320,7 +327,8 @@ impl Schedule {
         self.traffic = Traffic::Steady;
         let (mbit, learner) = (if variant % 5 == 2 { 50 } else { 20 }, self.positions(1));
         if variant.is_multiple_of(5) {
-            // This profile's `initLimit` is long enough to transfer the snapshot and the backlog.
+            // Use the operator's settings, whose `initLimit` gives the learner enough time to fetch a
+            // snapshot and the later writes.
             self.profile = Profile::Operator;
         }
         self.add(Effect::Bandwidth { mbit }, learner.clone(), 0..FOREVER);
@@ -333,8 +341,8 @@ impl Schedule {
 
     fn add_clients(&mut self, random: &mut Random) {
         use Behavior::{BusyHolder, Idle, IdleHolder, Writer};
-        // A kazoo client that keeps sending never times out, and a stopped process cannot close its connection. No
-        // server can protect that client's lock.
+        // If a fault freezes a server for a second or more, leave out the busy kazoo lock holders. Such a client never times out,
+        // and the frozen server cannot close its connection, so it could not learn that it has lost its lock.
         let freezes = self.faults.iter().any(|fault| {
             matches!(
                 fault.effect,

@@ -1,5 +1,6 @@
-//! Caches trials on disk. Each has a directory `SEED-SCHEDULE/LINEUP-BUILD-ROUND` with its result and logs, where
-//! `SCHEDULE` is a digest of the schedule, and `BUILD` is Apache's version or a digest of the Quorate binary.
+//! Caches trials (single runs of a fault schedule) on disk. Each has a directory `SEED-SCHEDULE/LINEUP-BUILD-ROUND` with its
+//! result and logs. `SCHEDULE` is a digest of the schedule, `LINEUP` says which implementations ran, `BUILD` is Apache's version
+//! or a digest of the Quorate binary, and `ROUND` numbers the repetitions.
 
 use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};

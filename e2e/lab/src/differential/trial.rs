@@ -34,7 +34,7 @@ const STABLE_MS: u64 = 1000;
 /// Timeout of the steps that run without faults.
 const LIMIT: Duration = Duration::from_secs(40);
 
-/// Ensembles start one at a time, because starting JVMs take the processor from other trials.
+/// Makes concurrent test runs start their ensembles one at a time, because starting JVMs take CPU time from the other runs.
 static STARTING: Mutex<()> = Mutex::new(());
 
 /// The implementations in an ensemble.
@@ -42,7 +42,7 @@ static STARTING: Mutex<()> = Mutex::new(());
 pub(super) enum Lineup {
     Apache,
     Quorate,
-    /// The implementations alternate by id. Apache leads first if the seed is odd.
+    /// Apache and Quorate servers alternate by id. The first leader is an Apache server if the schedule's seed is odd.
     Mixed,
 }
 
@@ -61,7 +61,7 @@ fn mix(schedule: &Schedule, lineup: Lineup) -> Mix {
 }
 
 fn settings(profile: Profile) -> Settings {
-    // The disks are in memory, so preallocate the transaction logs in small steps.
+    // The test's disks are held in memory, so use a small preallocation size for the transaction logs.
     let (mut extra, mut properties) = (vec!["preAllocSize=1024"], Vec::new());
     if profile == Profile::Image {
         extra.extend(["initLimit=5", "syncLimit=2"]);
@@ -222,8 +222,8 @@ fn check_servers(
     Ok([(Measure::LostWrites, lost), (Measure::StuckServers, stuck)])
 }
 
-/// Starts the servers, and returns the leader's id. A minimal quorum starts first, so that the intended leader has the
-/// highest id in the election.
+/// Starts the servers, and returns the leader's id. Only a minimal quorum starts at first, in which the intended leader has the
+/// highest id and so wins the election.
 fn start_servers(lab: &mut Lab, schedule: &Schedule) -> Result<u8> {
     lab.ensemble.configure()?;
     let quorum = schedule.leader - schedule.voters / 2..=schedule.leader;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::schedule::Schedule;
 
-/// A measure is repeatably worse if it is worse in this many rounds in a row.
+/// Number of consecutive runs of a fault schedule in which Quorate must measure worse than Apache for the difference to count.
 pub(super) const ROUNDS: usize = 3;
 
 /// A quantity that a trial measures: a count, or a time in milliseconds. Lower is better.
@@ -24,14 +24,14 @@ pub(super) enum Measure {
     Recovery,
     /// The median time from a write to its watch notification, on the slowest server.
     WatchDelay,
-    /// `Disconnects` of the clients that hold no lock.
+    /// Number of disconnects, counting only the clients that hold no lock.
     LocklessDisconnects,
-    /// `LongestWait` of the clients that hold no lock.
+    /// The longest wait for a connection or a successful reply, counting only the clients that hold no lock.
     LocklessWait,
 }
 
 impl Measure {
-    /// The measures that are compared and summed.
+    /// The measures on which Quorate is compared with Apache, and whose totals are printed.
     pub(super) const ALL: [Self; 9] = [
         Self::LostWrites,
         Self::LockOverlap,
@@ -60,7 +60,7 @@ impl Measure {
         }
     }
 
-    /// The highest value that still counts as noise, given Apache's value of this measure.
+    /// The highest value of this measure that does not count as worse than Apache's value `apache`, allowing for noise.
     fn tolerated(self, apache: u64) -> u64 {
         let margin = match self {
             Self::LostWrites | Self::StuckServers => return apache,
@@ -69,7 +69,7 @@ impl Measure {
             Self::ExpiredSessions => 1,
             Self::WithoutWrites => 1000,
             Self::WatchDelay => 10,
-            // Client libraries sleep for one to two seconds between connection attempts.
+            // Allow 1.5 s of noise, because client libraries sleep for one to two seconds between connection attempts.
             Self::LongestWait | Self::LocklessWait | Self::Recovery => 1500,
         };
         apache + apache / 10 + margin
@@ -102,18 +102,20 @@ impl fmt::Display for Measurements {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Passed,
-    /// Another round is needed.
+    /// There is no verdict yet: the schedule must run again on both ensembles.
     Undecided,
     /// These measures were worse than Apache's in every round.
     Worse(Vec<Measure>),
-    /// These measures were worse only for lock holders, which Apache kept serving after they had lost their locks, and
-    /// by no more than [`lease_cost`].
+    /// These measures were worse than Apache's, but acceptably so: they were worse only for lock holders, by at most
+    /// [`lease_cost`], and Apache was unsafe, because it kept serving clients that had lost their locks.
     Excused(Vec<Measure>),
-    /// Quorate broke a guarantee in some round, regardless of Apache's result.
+    /// Quorate had a lost write, a doubly held lock or a stuck server in some run. That fails the test
+    /// regardless of Apache's result.
     Broken(Measure),
 }
 
-/// The most that session leases can add to Apache's value of `measure`.
+/// The most by which Quorate's `measure` may exceed Apache's because of session leases. A Quorate server closes a connection
+/// whose lease it cannot renew, so that the client stops relying on its locks before its session can expire.
 ///
 /// A lease ends a connection no sooner than 13/20 of the session timeout after the server's last frame. So each holder is
 /// disconnected at most once in each such period, from the start of the faults until Apache has recovered. A holder whose
@@ -133,9 +135,9 @@ fn lease_cost(schedule: &Schedule, apache: &Measurements, measure: Measure) -> u
     }
 }
 
-/// Returns the verdict for `rounds`, each of which has the measurements of Apache and of the compared ensemble.
-/// `is_pure` is true if that ensemble has only Quorate servers. The rounds after the first [`ROUNDS`] ran the escalated
-/// schedule, and count only for the safety guarantees.
+/// Returns the verdict for `rounds`, the repeated runs of one schedule. Each has the measurements of Apache and of the compared
+/// ensemble. `is_pure` is true if that ensemble has only Quorate servers. Rounds after the first [`ROUNDS`] ran a harsher
+/// schedule ([`Schedule::escalated`]), and count only for lost writes, lock overlaps and stuck servers.
 pub(super) fn judge(schedule: &Schedule, rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     for measure in [
         Measure::LostWrites,
@@ -186,21 +188,23 @@ mod tests {
     use super::Measure::{Disconnects, LockOverlap, LongestWait, LostWrites, Recovery};
     use super::*;
 
-    /// The seed whose load saturates the links of the leader and a follower, which delays the renewal of session leases.
+    /// The seed of a schedule that saturates the links of the leader and a follower. That delays the renewal of session leases,
+    /// so Quorate disconnects clients to protect their locks.
     const SATURATED_LINKS: u64 = 25;
 
     fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
         super::judge(&Schedule::generate(SATURATED_LINKS), rounds, is_pure)
     }
 
-    /// Rounds in which Apache has a lock overlap, and Quorate has `value` where Apache has 0.
+    /// Builds test results in which Apache let a client keep a released lock, and `measure` is 0 on Apache
+    /// and `value` on Quorate.
     fn overlapping_rounds(measure: Measure, value: u64) -> Vec<[Measurements; 2]> {
         let mut round = round(measure, [0, value]);
         round[0].values.insert(LockOverlap, 500);
         vec![round; ROUNDS]
     }
 
-    /// Four lock holders with a timeout of 4 s and one with 10 s, under a fault of 9 s.
+    /// Builds a schedule with one fault of 9 s and five lock holders: four with a session timeout of 4 s, and one with 10 s.
     fn five_holders() -> Schedule {
         let mut schedule = Schedule::generate(SATURATED_LINKS);
         schedule.faults.truncate(1);

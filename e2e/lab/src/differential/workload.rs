@@ -1,5 +1,5 @@
-//! The clients of a trial, as a state machine without IO: it produces the drivers' commands, and derives the measures
-//! from their events. Times are Unix milliseconds.
+//! The clients of one test run, as a state machine without IO. It produces the commands for the drivers (the processes that run
+//! the client libraries), and computes waits, disconnects and other measures from their events. Times are Unix milliseconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,7 +10,7 @@ use super::schedule::{Behavior, ClientSpec};
 use super::verdict::Measure;
 use crate::lab::drivers::Library;
 
-/// The parents of the writers' nodes, of the locks, and of the node that each client overwrites.
+/// The parent znodes of, respectively, the znodes that writers create, the lock znodes, and the znodes that clients overwrite.
 pub(super) const WRITES: &str = "/writes";
 pub(super) const LOCKS: &str = "/locks";
 pub(super) const VALUES: &str = "/values";
@@ -39,7 +39,8 @@ struct Session {
     is_open: bool,
     connected_since: Option<u64>,
     disconnected_since: Option<u64>,
-    /// False from an expiry to the next connection. Java's client reports further expiries while it cannot connect.
+    /// Whether the client has a session: false from an expiry until the next connection. This avoids counting an expiry twice,
+    /// because the Java client repeats the event while it cannot connect.
     is_established: bool,
     next_request_at: u64,
     /// The operation and the send time of each request in flight.
@@ -50,7 +51,8 @@ struct Session {
     last_success: u64,
     /// The lock that the client holds, identified by the number of the request that created it.
     lock: Option<u64>,
-    /// The locks in this client's last listing. Only used by [`Behavior::Rival`].
+    /// The lock znodes that this client saw when it last listed them. Only used by [`Behavior::Rival`], which
+    /// detects released locks.
     listed: BTreeSet<u64>,
 }
 
@@ -85,7 +87,7 @@ impl Session {
 #[derive(Debug, Default)]
 pub(super) struct Workload {
     clients: Vec<(ClientSpec, Session)>,
-    /// The servers' client addresses, by position.
+    /// The servers' client addresses, with the initial leader first.
     addresses: Vec<String>,
     last_request: u64,
     /// The start of the measurement. `None` during the warm-up.
@@ -117,7 +119,7 @@ impl Workload {
         }
     }
 
-    /// Ends the warm-up, and makes the initial bursts of the bulk writers due.
+    /// Ends the warm-up and starts measuring. Backdates the timers of the bulk writers, so that each sends its initial burst now.
     pub(super) fn begin(&mut self, now: u64) {
         self.began = Some(now);
         self.values.clear();
@@ -212,7 +214,8 @@ impl Workload {
         }
         if state == "expired" && session.is_established {
             (session.lock, session.is_established) = (None, false);
-            // Forget the last listing, because a new session may see an older tree.
+            // Forget which locks the client last saw. A new session may read an older tree, in which a newer
+            // lock would seem released.
             session.listed.clear();
             count(Measure::ExpiredSessions);
         }
@@ -281,7 +284,8 @@ impl Workload {
         })
     }
 
-    /// Ends the measurement. Open waits and held locks count until `now`.
+    /// Ends the measurement, and returns the measures. A client that is still waiting or holding a lock is
+    /// counted as doing so until `now`.
     pub(super) fn finish(&mut self, now: u64) -> BTreeMap<Measure, u64> {
         (0..self.clients.len()).for_each(|id| self.record_wait(id, now));
         for (id, (_, session)) in self.clients.iter().enumerate() {

@@ -42,7 +42,7 @@ impl Role {
         Self::DynamicConfig,
     ];
 
-    /// Returns the path of the file with this role in a server's directory.
+    /// Returns the path of this kind of file, such as the newest log, in the server directory `server`.
     ///
     /// # Errors
     /// Fails if the role needs an existing snapshot, log or dynamic config, and there is none.
@@ -121,7 +121,7 @@ impl Damage {
                 Self::Flip { at, bit }
             });
         }
-        // If there are too many corruptions, drop random ones, so that each kind is still used on some file.
+        // If `samples` is less than the three fixed corruptions, drop random ones, so that each is still tried on some files.
         while all.len() > samples {
             all.swap_remove(random.below(all.len()));
         }

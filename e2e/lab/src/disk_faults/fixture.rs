@@ -31,11 +31,11 @@ const WRITERS: usize = 3;
 /// A three-server ensemble in which the victim server is stopped.
 pub(super) struct CorruptionFixture {
     pub(super) ensemble: Ensemble,
-    /// Writes acknowledged before the victim stopped.
+    /// The writes that were acknowledged before the victim (the server whose files are corrupted) was stopped.
     acknowledged: Acknowledged,
     /// Number of znodes written after the victim stopped.
     late: u32,
-    /// An intact copy of the victim's directory.
+    /// A copy of the victim server's directory from before any corruption, from which the directory is restored.
     good: TempDir,
 }
 
@@ -126,7 +126,8 @@ impl CorruptionFixture {
         Ok(())
     }
 
-    /// Checks that all digests are equal, and that the victim server has the znodes that were created while it was stopped.
+    /// Checks that all servers have the same tree digest, and that the server whose files were corrupted has the znodes that were
+    /// created while it was stopped.
     ///
     /// # Errors
     /// Fails if a digest differs or a znode is missing.

@@ -51,8 +51,8 @@ pub(super) fn run(progress: &Progress) -> Result<()> {
 
     let mut client = match started(server) {
         Ok(client) => client,
-        // Some kernels answer reads of the blocks that were never written with EIO. The server cannot tell them from
-        // damaged acknowledged data, so it must refuse, and its remedy must work.
+        // Some kernels return EIO for reads of the blocks whose write failed. The server cannot tell these from damaged
+        // acknowledged data, so it must refuse to start, and the remount that its message recommends must fix the problem.
         Err(error) => {
             let said = server.process()?.said()?;
             let is_named = said.contains("log.1") && said.contains("unmount and mount");

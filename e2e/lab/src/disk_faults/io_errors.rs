@@ -28,15 +28,15 @@ const WRITES_DURING_FAULT: u64 = 50;
 /// The event that makes the server access the faulty file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Trigger {
-    /// Clients write.
+    /// Client writes make the server access the faulty file.
     Load,
-    /// An election starts a new epoch.
+    /// An election, which starts a new epoch, makes the server access the faulty file.
     Election,
-    /// The server starts.
+    /// The server accesses the faulty file when it restarts.
     Start,
-    /// The server starts for the first time and has to create the file.
+    /// The server has to create the faulty file when it starts for the first time.
     FirstStart,
-    /// The membership changes.
+    /// A membership change makes the server access the faulty file.
     Reconfiguration,
 }
 

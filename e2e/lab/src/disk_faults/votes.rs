@@ -32,10 +32,10 @@ const MISSED: u64 = 150;
 /// Minimum log size in bytes, to ensure that the log has several records.
 const LOG_LEN_MIN: usize = 1500;
 
-/// Maximum attempts to kill the servers at a moment when the victim needs its newest log for recovery.
+/// Maximum attempts to kill the servers at a moment when no snapshot covers the log that the test will corrupt.
 const KILLS_MAX: usize = 20;
 
-/// Time for which the two servers must not serve: several times the duration of an election.
+/// Time for which the test checks that the lagging and the corrupt server do not form a quorum: several election durations.
 const WATCHED: Duration = Duration::from_secs(4);
 
 /// The corruption applied to a file.
@@ -43,7 +43,7 @@ const WATCHED: Duration = Duration::from_secs(4);
 enum Fault {
     /// Flips a bit at this position, given in tenths of the content length.
     FlipAtTenths(usize),
-    /// A bit flips in the last record of a log, where a crash may also tear a write.
+    /// Flips a bit in the last record of a log, where the damage could be mistaken for a write torn by a crash.
     FlipInLastRecord,
     Removed,
 }
@@ -125,7 +125,8 @@ fn run_case(ensemble: &mut Ensemble, load: &Load, role: Role, fault: Fault) -> R
     load.wait_progress(1, START_LIMIT)
 }
 
-/// Kills the two servers that have all writes, at a moment when the victim needs its newest log.
+/// Kills the two servers that have all writes, at a moment when no snapshot covers the newest log in `directory`, so that
+/// corrupting this log loses data.
 fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result<()> {
     for _ in 0..KILLS_MAX {
         wait_for(

@@ -24,7 +24,8 @@ use super::record::Operation;
 /// Number of znodes in use at a time.
 const KEYS: usize = 6;
 
-/// Interval after which clients switch to new znodes, which limits the operations of unknown outcome per znode.
+/// Interval after which the clients switch to a new set of znodes, so that no znode's history accumulates
+/// many writes of unknown outcome.
 const GENERATION: Duration = Duration::from_secs(5);
 
 /// Maximum pause between two operations, in milliseconds.
@@ -182,7 +183,8 @@ impl Recorder {
         })
     }
 
-    /// Moves to the next server, or half of the time stays with the same server, which may have lost its leader.
+    /// Chooses the server for the next connection: the next server or the same one, with equal probability. Staying tests a
+    /// server that may have lost its leader.
     fn turn(&mut self) {
         let step = self.random.below(2);
         let next = (self.at + step).checked_rem(self.shared.addresses.len());
@@ -273,7 +275,8 @@ impl Recorder {
             Err(Failure::Refused(NO_NODE)) => operation.result = "none",
             Err(Failure::Refused(BAD_VERSION)) => {
                 operation.result = "version";
-                // Guess another version, or every later conditional write would fail too.
+                // After a version mismatch, guess a random expected version. Otherwise every later
+                // conditional write would fail too.
                 self.version = i32::try_from(self.random.below(8))?;
             }
             Err(Failure::Refused(NODE_EXISTS)) => operation.result = "exists",

@@ -4,7 +4,7 @@ use super::record::Operation;
 
 type Example = (&'static str, Vec<Operation>);
 
-/// Request and response timestamps of the second, third and fourth operations.
+/// The request and response timestamps for the second, third and fourth operation of an example history. They do not overlap.
 const SECOND: (u64, Option<u64>) = (2, Some(3));
 const THIRD: (u64, Option<u64>) = (4, Some(5));
 const FOURTH: (u64, Option<u64>) = (6, Some(7));
@@ -94,7 +94,8 @@ fn open(value: &str) -> Operation {
     operation("set", value, (2, None), "", (0, 0))
 }
 
-/// A conditional write that expects version 0, and is concurrent with the other operations.
+/// Builds a conditional `set` for an example history. It expects version 0, and overlaps in time with all
+/// operations after the first.
 fn guarded(result: &'static str, version: i32, zxid: i64) -> Operation {
     Operation {
         expected: 0,

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use quorate_testkit::peers::{Ensemble, Server};
 
-/// Parts of Quorate's messages about a blocked server, a damaged directory, and a diverged tree.
+/// Substrings of the log messages in which Quorate reports possibly lost data, damaged files, or a tree that
+/// differs from the leader's.
 const ALARMS: [&str; 4] = [
     "quorate accept-loss",
     "damaged files",
@@ -17,9 +18,9 @@ const ALARMS: [&str; 4] = [
 /// Part of the message about an unreadable snapshot that is newer than the log.
 const NEWER_THAN_LOG: &str = "the later transactions in this snapshot would be lost";
 
-/// Whether `line` reports a snapshot that Apache left unfinished and newer than its log. That report is correct: an
-/// Apache follower applies transactions before it has logged them, and the same files result from damage to a snapshot
-/// that a leader has sent.
+/// Whether the log line `line` reports a damaged snapshot that an Apache server left unfinished, and that is newer than the
+/// transaction log. That is no false alarm: Quorate cannot tell these files from real data loss. An Apache follower leaves them
+/// because it applies transactions before it has logged them.
 fn is_caused_by_apache(server: &Server, line: &str) -> bool {
     let is_named = |path: &PathBuf| line.contains(&format!("{} is damaged", path.display()));
     line.contains(NEWER_THAN_LOG) && server.unfinished_snapshots.iter().any(is_named)

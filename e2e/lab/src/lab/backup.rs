@@ -11,9 +11,9 @@ use quorate_testkit::shell;
 /// A backup's URL, and the environment variables that configure its object store.
 #[derive(Debug)]
 pub struct Backup {
-    /// The address of the store and the folder.
+    /// The backup's location, such as `file:///var/backup`.
     pub url: String,
-    /// The whole environment of each command.
+    /// The environment variables for each `quorate` command on this backup. No others are inherited.
     pub variables: Vec<(&'static str, String)>,
 }
 

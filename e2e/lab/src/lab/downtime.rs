@@ -11,15 +11,17 @@ pub(crate) enum Cause {
     Stopped,
     /// The client's server is an Apache server, and the leader or the membership changed.
     ApacheServer,
-    /// The client's server became a follower under an Apache leader. That leader treats the reconnected server as a
-    /// different one, and rejects each session's first write with SessionMoved.
+    /// The client's server was promoted from observer to follower under an Apache leader. That leader treats the promoted server
+    /// as a different one, and rejects each session's first write with SessionMoved.
     PromotedUnderApache,
-    /// The leader of a mixed ensemble stopped abruptly, without sealing its epoch. Apache's servers keep no record of
-    /// moved sessions, so no connection that was suspended for the election can resume.
+    /// The leader of a mixed ensemble stopped without sealing its epoch, which would tell the followers that no session moved to
+    /// another server. Apache's servers keep no record of such moves, so Quorate's servers must close the client connections that
+    /// they kept open during the election.
     UnsealedEpoch,
 }
 
-/// The expected disconnects. Servers are named as the clients report them: by id, or by client port.
+/// The time intervals in which the clients of each server may be disconnected. A server is identified as its clients report it:
+/// by id, or by client port.
 #[derive(Debug)]
 pub(crate) struct Downtimes {
     /// Maximum delay before a client reports a disconnect.

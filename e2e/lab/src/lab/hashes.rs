@@ -26,8 +26,8 @@ pub fn check_equal(ensemble: &Ensemble) -> Result<usize> {
     })?
 }
 
-/// Makes enough writes for every member to record several digests while none is synchronizing. Returns the zxid at
-/// which these writes begin.
+/// Makes enough writes that every member records several tree digests at the same zxids. No member may be catching up meanwhile.
+/// Returns the zxid at which these writes begin.
 fn make_final_writes(ensemble: &Ensemble) -> Result<u64> {
     let address = ensemble.addresses();
     let mut client = Client::connect(*address.first().context("no server")?, WRITE_LIMIT)?;

@@ -57,7 +57,8 @@ pub(crate) enum Effect {
     CpuQuota {
         percent: u64,
     },
-    /// The process is stopped for most of each period. Unlike a CPU quota, this does not favour the more efficient server.
+    /// The server process is paused for `stopped` out of every `period` milliseconds. Unlike a CPU quota, this slows Apache and
+    /// Quorate equally, however much CPU time each needs.
     Stall {
         stopped: u64,
         period: u64,
@@ -68,7 +69,8 @@ pub(crate) enum Effect {
     Replace,
 }
 
-/// A fault that hits the servers at some positions (see [`Injector::arm`]) during a time interval in milliseconds.
+/// A fault, the servers that it hits, and its time interval in milliseconds. `positions` are indexes into the list of server ids
+/// given to [`Injector::arm`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub(crate) effect: Effect,
@@ -76,11 +78,11 @@ pub(crate) struct Fault {
     pub(crate) time: Range<u64>,
 }
 
-/// A fault with the ids of its servers.
+/// A scheduled fault, with the ids of the servers that it hits.
 struct Injection {
     fault: Fault,
     ids: Vec<u8>,
-    /// `Some` while the fault is active.
+    /// The link faults to undo when this fault ends. `Some` exactly while the fault is active.
     links: Option<Links>,
 }
 
@@ -115,7 +117,8 @@ impl Injector {
         })
     }
 
-    /// Replaces the faults, none of which may be active. `order` has the server id of each position.
+    /// Replaces the scheduled faults, none of which may be active, with `faults`. A fault names its servers by index into
+    /// `order`, a list of server ids.
     pub(crate) fn arm(&mut self, faults: &[Fault], order: &[u8]) -> Result<()> {
         self.injections.clear();
         for fault in faults.iter().cloned() {
@@ -274,7 +277,8 @@ fn impair_links(
 ) -> Result<Option<DelayQueue>> {
     let (network, mut peers) = (lab.network()?, lab.ids());
     let (is_faulty, hits_all) = (faulty.contains(&id), faulty.len() == peers.len());
-    // A partition keeps the faulty servers together, unless it isolates every server.
+    // In a partition, the faulty servers can still reach each other. The exception is a partition of all
+    // servers, which cuts every link.
     let is_split = matches!(effect, Effect::Partition(_)) && !hits_all;
     peers.retain(|peer| match (is_faulty, faulty.contains(peer)) {
         (true, true) => *peer != id && !is_split,

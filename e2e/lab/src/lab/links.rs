@@ -101,7 +101,8 @@ impl Links {
             .map(|id| network.address(*id).to_string())
             .collect();
         let rule = format!("INPUT -p tcp -s {} {action}", sources.join(","));
-        // A rule that delays a packet also accepts it, so it must follow those that drop.
+        // Append delay rules, and insert all others at the front. A delay rule also accepts the packet, so a
+        // drop rule after it would never apply.
         let operation = if action == DelayQueue::target() {
             "-A"
         } else {

@@ -76,9 +76,9 @@ impl Config {
 /// The form of a `reconfig` request: incremental or non-incremental.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReconfigMode {
-    /// Lists the servers that join, change or leave.
+    /// The `reconfig` request lists only the servers that join, change or leave.
     Incremental,
-    /// Lists the complete new membership.
+    /// The `reconfig` request lists the complete new membership.
     Whole,
 }
 
@@ -137,7 +137,8 @@ pub(crate) fn reconfigure(address: SocketAddr, change: ReconfigRequest) -> Resul
     Ok(())
 }
 
-/// Returns the members whose address or role changes. Returns an empty list if that applies to all members.
+/// Returns the members whose address or role changes, to which the `reconfig` should not be sent. Returns an empty list if all
+/// members change, so that some member can still receive the request.
 pub(crate) fn moving(before: &Members, after: &Members) -> Vec<u8> {
     let moves = |id: &u8| {
         after

@@ -1,5 +1,5 @@
-//! Fills the memory of three servers in cgroups in each way that a client can. No server may be killed, also while it
-//! restarts, synchronizes or becomes the leader at the limit.
+//! Fills the memory of three cgroup-limited servers, in each way that a client can. No server may be OOM-killed, even if it
+//! restarts, synchronizes or becomes the leader while its memory is full.
 
 use std::net::SocketAddr;
 
@@ -30,7 +30,7 @@ struct LimitedEnsemble {
 /// # Errors
 /// Fails if a server exits, rejects a request that does not add data, or cgroups are not available.
 pub fn run(progress: &Progress, memory: u64, nodes_min: usize) -> Result<()> {
-    // Take snapshots often, so that they overlap with the rewrites of the values.
+    // Take snapshots often, so that a snapshot is in progress while the test overwrites the znodes' values.
     let snapshots = format!("snapSizeLimitInKb={}", memory / 4 / 1024);
     let extra = [
         &snapshots,
@@ -151,7 +151,7 @@ impl LimitedEnsemble {
     }
 }
 
-/// Sets watches until one is refused, and returns their session.
+/// Sets watches until the server refuses one, and returns the client whose session holds them.
 fn fill_watches(address: SocketAddr) -> Result<Client> {
     let mut client = Client::connect(address, TIMEOUT)?;
     for n in 0..100_000 {

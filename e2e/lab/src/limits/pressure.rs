@@ -25,7 +25,7 @@ pub(crate) const LARGE_PATH: &str = "/large";
 /// Size in bytes of the large znode, and of long paths and requests: just under `jute.maxbuffer`.
 pub(crate) const LARGE_LEN: usize = 900_000;
 
-/// Timeout of the abandoned sessions.
+/// Session timeout of the load generators' sessions that are abandoned or stalled.
 const SESSION: Duration = Duration::from_secs(10);
 
 /// I/O timeout of the load generators' connections.
@@ -46,7 +46,7 @@ const DOWNLOADS: usize = 50;
 /// Number of clients that never read their replies.
 const NOT_READING: usize = 16;
 
-/// Number of requests that each suspended connection sends in one batch.
+/// Number of writes in one pipelined batch of the client that keeps writing while the ensemble has no leader.
 const PIPELINED: usize = 50;
 
 /// A kind of server resource to exhaust.
@@ -88,7 +88,7 @@ impl PressureKind {
             Self::Sessions => Some("sessions"),
             Self::Requests => Some("outstanding_requests"),
             Self::Downloads => Some("snapshot_downloads"),
-            // These loads can hit one of several limits, depending on the machine.
+            // No particular limit is expected for these loads, because the one that they reach first depends on the machine.
             Self::Silent | Self::Held => None,
         }
     }
@@ -244,8 +244,8 @@ fn silent(target: &Target, stop: &AtomicBool) -> u64 {
 }
 
 fn unread(target: &Target, stop: &AtomicBool) -> u64 {
-    // Use multiRead, whose reply copies the value, while a getData reply shares it with the tree. Read another znode
-    // than `LARGE_PATH`, which the writers shrink.
+    // Use multiRead to consume server memory: its reply copies the value, while a getData reply shares it with the tree. Do not
+    // read `LARGE_PATH` itself, because another load generator overwrites it with a smaller value.
     let path = format!("{LARGE_PATH}-0");
     let get = Request::MultiRead(vec![ReadOp::GetData { path }; 8]);
     let mut asked = framed(&get.encode_with_header(Xid(1)));
@@ -273,7 +273,7 @@ fn watches(target: &Target, stop: &AtomicBool) -> u64 {
             match watcher.call(&Request::Exists { path, watch: true }) {
                 // NoNode: the znode does not exist, but the watch is set.
                 Err(Failure::Refused(-101)) => n += 1,
-                // The limit of watches is reached. The session stays open.
+                // Any other error means that the server's limit on watches is reached. The session stays open.
                 Err(Failure::Refused(_)) => break,
                 _ => client = None,
             }

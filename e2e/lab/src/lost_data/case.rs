@@ -1,4 +1,5 @@
-//! Runs one case: damages a copy of the directories, starts two servers, lets them elect, and starts the third.
+//! Runs one data loss test case: copies the data directories of three servers, damages one, starts two servers, lets them try to
+//! elect a leader, and starts the third.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,8 @@ use super::outcome::{Fate, Outcome};
 use crate::disk_faults::fixture::copy;
 use crate::lab::{Lab, alarms, check};
 
-/// Time after which a running Apache server counts as unable to join. Unlike Quorate, it does not report that.
+/// Time after which the test assumes that a running Apache server cannot join a quorum. A timeout is needed because Apache,
+/// unlike Quorate, does not report that it is blocked.
 const APACHE_ELECTION_LIMIT: Duration = Duration::from_secs(15);
 
 /// Pause between two polls. Each costs the servers a connection, and Apache a thread.
@@ -46,7 +48,7 @@ pub enum Member {
 pub(super) struct Case {
     pub(super) loss: Loss,
     pub(super) role: FormerRole,
-    /// The server that starts last.
+    /// The server that is started only after the other two have tried to elect a leader.
     pub(super) last: Member,
 }
 
@@ -56,13 +58,13 @@ enum State {
     Starting,
     Electing,
     Serving,
-    /// The server reports that it stays out of service to protect data.
+    /// The server runs, but reports that it refuses to serve because acknowledged writes could be lost.
     Blocked,
     Exited,
 }
 
 impl Case {
-    /// The command-line values of the damage, the role and the last server.
+    /// The values of `--damage`, `--roles` and `--last` that select this case.
     pub(super) fn labels(self) -> [String; 3] {
         [
             self.loss.to_possible_value(),

@@ -32,15 +32,15 @@ const SECOND_EPOCH: u64 = 2 << 32;
 /// A point in the ensemble's history at which its data directories were copied.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Moment {
-    /// In the middle of the previous epoch's transaction log.
+    /// The copy was taken from a running ensemble, halfway through the writes of the second-to-last epoch.
     PreviousEpoch,
-    /// In the middle of the last epoch's transaction log.
+    /// The copy was taken from a running ensemble, halfway through the writes of the last epoch.
     LastEpoch,
-    /// After a clean stop.
+    /// The copy was taken after all writes and a clean shutdown.
     End,
 }
 
-/// Copies of the data directories of three servers, and the servers' ids by their last roles.
+/// Copies of the data directories of three servers, and which server was last the leader, the follower and the lagging one.
 pub(super) struct Directories {
     pub(super) kind: Kind,
     pub(super) leader: u8,
@@ -58,7 +58,8 @@ pub(super) fn payload(path: &str) -> String {
 
 impl Directories {
     pub(super) fn prepare(kind: Kind) -> Result<Self> {
-        // These settings only determine the size and number of the prepared files. The test cases run without them.
+        // Builds the settings for preparing the data directories, which control the size and number of files. The test cases
+        // themselves run with default settings.
         let settings = |extra: &[&str]| Settings {
             extra: extra.iter().map(ToString::to_string).collect(),
             ..Settings::default()
@@ -116,7 +117,8 @@ fn save(lab: &Lab, copies: &Path, moment: Moment) -> Result<()> {
     for server in &lab.ensemble.servers {
         let saved = copy_path(copies, server.id, moment);
         copy(&server.data_directory(), &saved)?;
-        // Remove the snapshots that Quorate writes after each restart, because they would make the older log unnecessary.
+        // Remove the snapshots that Quorate writes after each restart. They cover the previous epoch's log,
+        // so damage to that log would lose nothing.
         let snapshots = numbered(&saved.join("version-2"), "snapshot.")?;
         let is_late = |file: &&PathBuf| number_in_name(file, "snapshot.") >= Some(SECOND_EPOCH);
         if server.kind == Kind::Quorate {

@@ -18,13 +18,13 @@ const SEARCHED_LEN: u64 = 1 << 18;
 /// Where the acknowledged writes are found at the end of a test case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// Every serving server has all writes.
+    /// Every server that serves clients has all acknowledged writes.
     Served,
-    /// One serving server has all writes, and another lacks some.
+    /// Some of the servers that serve clients have all acknowledged writes, and others lack some.
     Diverged,
-    /// No server serves all writes, but each write is in some file.
+    /// No server serves all acknowledged writes, but each write is still in a file of some server.
     Kept,
-    /// A write is in no file.
+    /// At least one acknowledged write is in no file of any server.
     Lost,
 }
 

@@ -8,7 +8,8 @@ use quorate_testkit::peers::{Ensemble, Kind};
 
 use crate::lab::downtime::{Cause, Downtimes};
 
-/// The client ports that may lose connections in a step that stops the server with the id `stopped`, if any.
+/// Returns the client ports whose connections may drop during one migration step, each with the cause. `stopped` is the id of the
+/// server that the step stops, if any.
 pub(super) fn expected(ensemble: &Ensemble, stopped: Option<u8>) -> Vec<(Cause, u16)> {
     let (leader, mut expected) = (ensemble.current_leader(), Vec::new());
     for server in &ensemble.servers {

@@ -21,7 +21,8 @@ pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Setting
 }
 
 impl Migration<'_> {
-    /// Replaces member `number` with its stopped spare, which joins as the implementation `kind` with an empty data directory.
+    /// Replaces member `number` of `count` by reconfiguration: a spare server of the implementation `kind` joins with an empty
+    /// data directory, and the old server leaves.
     pub(super) fn replace_by_members(&mut self, number: u8, count: u8, kind: Kind) -> Result<()> {
         let (first, second) = (number, number + count);
         let is_first = self.lab.server(first)?.is_started();

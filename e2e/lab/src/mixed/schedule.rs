@@ -58,14 +58,16 @@ impl Schedule<'_> {
         bail!("no server of {} became the leader", kind.name())
     }
 
-    /// Kills the leader while a follower of the implementation `next` is ahead of all other candidates.
+    /// Kills the leader while a follower of the implementation `next` has newer data than the other candidates, so that this
+    /// follower wins the election.
     fn depose(&mut self, leader: u8, next: Kind) -> Result<()> {
         let mut others = self.followers(leader);
         let mut candidates = others.clone();
         candidates.retain(|id| self.mix.voters.get(usize::from(*id) - 1) == Some(&next));
         let chosen = self.choose(&candidates)?;
         others.retain(|id| *id != chosen);
-        // With three voters, one misses writes. With five, two miss writes, and a third is killed together with the leader.
+        // Make the chosen follower the only up-to-date candidate. Of three voters, one misses writes. Of five, two miss writes,
+        // and a third is killed together with the leader.
         let (lagging, dying) = others.split_at(self.mix.voters.len() / 2);
         self.lab.kill(lagging)?;
         self.lab
@@ -115,8 +117,8 @@ impl Schedule<'_> {
         self.lab.network()?.heal()?;
         self.lab.start_servers_restarting()?;
         for id in ids {
-            // After a SNAP sync, Apache can overwrite its snapshot in place, and a kill during that write leaves a gap
-            // in its history. Wait for enough writes that it takes a later snapshot.
+            // After it has synchronized from a leader's snapshot, an Apache server can overwrite that snapshot in place, and a
+            // kill during that write leaves a gap in its history. Wait for enough writes that it takes a later snapshot.
             if self.lab.server(*id)?.kind == Kind::Apache {
                 self.lab.wait_writes_restarting(FAR_BEHIND)?;
             }

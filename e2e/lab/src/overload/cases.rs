@@ -20,7 +20,7 @@ use super::watchers::herd_watchers;
 pub(super) struct Case {
     pub(super) name: &'static str,
     pub(super) run: fn(&mut Run) -> Result<()>,
-    /// A limit on the peak memory of each server since its start, in bytes, besides that of its cgroup.
+    /// Maximum allowed peak memory of each server since its start, in bytes. The cgroup's memory limit applies as well.
     pub(super) peak_max: u64,
 }
 
@@ -34,7 +34,7 @@ const fn case(name: &'static str, run: fn(&mut Run) -> Result<()>) -> Case {
 
 pub(super) const CASES: &[Case] = &[
     Case {
-        // The memory of an idle server, plus the budgets for one request and for its results.
+        // Allow 32 MiB for an idle server, plus the server's memory limits for one request and for its results, 64 MiB each.
         peak_max: (32 + 64 + 64) << 20,
         ..case("keeper-multi-read", keeper_multi_read)
     },
@@ -233,8 +233,8 @@ fn long_acls(run: &mut Run) -> Result<()> {
         .map(drop)?)
 }
 
-/// Adds as many and as long identities as a connection may have. They are forwarded with each write, and each `auth`
-/// ACL entry expands to all of them.
+/// Authenticates one connection with the maximum number of identities, each very long. That is expensive because a follower
+/// forwards all identities with each write, and each `auth` ACL entry expands to all of them.
 fn identities(run: &mut Run) -> Result<()> {
     let name = |n: usize| format!("{n}{}", "u".repeat(380 * run.scale));
     all(&mut run.client, (0..255).map(|n| login(&name(n))))?;
@@ -264,8 +264,8 @@ fn identities(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// Writes below a quota whose usage znode is large, and sends a multi that makes the server recount a
-/// large subtree again and again.
+/// Writes below a path with a quota whose `zookeeper_stats` znode is large. Then sends a multi that deletes and recreates that
+/// znode many times, each of which makes the server recount a large subtree.
 fn quotas(run: &mut Run) -> Result<()> {
     let quota = format!("/zookeeper/quota{ROOT}");
     let (limits, usage) = (
@@ -345,8 +345,8 @@ fn multi_read(run: &mut Run) -> Result<()> {
     Ok(())
 }
 
-/// Sends the largest multi-read in ClickHouse Keeper's dialect that can succeed: it has the shortest paths, and its
-/// results fill their memory budget.
+/// Sends the largest multi-read in ClickHouse Keeper's protocol dialect that can succeed. It uses short paths to fit in the most
+/// reads, and its results reach the server's memory limit for one reply.
 fn keeper_multi_read(run: &mut Run) -> Result<()> {
     let mut client = connect(run.follower)?;
     client.get("/keeper/feature_flags", false)?;
@@ -362,7 +362,8 @@ fn keeper_multi_read(run: &mut Run) -> Result<()> {
     Ok(client.close()?)
 }
 
-/// Both forms of setWatches, addWatch, checkWatches and removeWatches, and the close of a connection with many watches.
+/// Sends setWatches, setWatches2, addWatch, checkWatches and removeWatches for many paths, and closes a
+/// connection that has many watches.
 fn watches(run: &mut Run) -> Result<()> {
     let paths = children(7_000 * run.scale);
     let none = SetWatchesRequest {
@@ -410,7 +411,8 @@ fn watches(run: &mut Run) -> Result<()> {
     all(&mut run.client, each)
 }
 
-/// Sends a multi of the maximum size below the recursive watches of many clients that never read their events.
+/// Sends a multi of the maximum size that creates znodes in a subtree. Many clients watch that subtree
+/// recursively, and never read their events.
 fn notifications(run: &mut Run) -> Result<()> {
     let mut watchers = Vec::new();
     for _ in 0..50 * run.scale {

@@ -154,8 +154,8 @@ impl Run {
         self.client.close()?;
         let mut client = connect(self.follower)?;
         client.call(&login("super"))?;
-        // Batch by length. Otherwise a few long paths would force a request for each short one, and the number of
-        // requests would grow with the square of the scale.
+        // Group the paths by length, because the longest path in a group determines how many deletes fit in one multi. In a
+        // single group, a few long paths would force one request per path, and the number of requests would grow quadratically.
         let groups = self
             .created
             .chunk_by(|a, b| a.len().ilog2() == b.len().ilog2());

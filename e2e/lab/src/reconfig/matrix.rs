@@ -18,8 +18,8 @@ use crate::lab::members::{
 };
 use crate::lab::{Lab, Mix};
 
-/// Maximum delays, in microseconds, from the request to the leader kill. Short delays hit a proposed change, and long
-/// ones a committed change.
+/// Upper bounds, in microseconds, for the delay between a `reconfig` request and the kill of the leader. After a short delay the
+/// change is only proposed, and after a long one it is committed.
 const DEATHS_MAX_US: [usize; 3] = [1_000, 5_000, 30_000];
 
 /// Pause of each writer after a write.
@@ -268,7 +268,7 @@ impl Matrix<'_> {
         let acknowledged = self.lab.check().context("three members")?;
         self.summary.nodes = acknowledged.nodes();
 
-        // Keep a follower as the last member, so that the leader is among the removed servers.
+        // Shrink the ensemble to one of the followers, so that the reconfiguration also removes the leader.
         let last = followers.first().copied().unwrap_or(leader);
         let mut after = self.members.clone();
         after.retain(|id, _| *id == last);

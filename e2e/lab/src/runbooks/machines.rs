@@ -19,7 +19,7 @@ use tempfile::TempDir;
 /// Session and reply timeout of the clients.
 const CLIENT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Time after which running servers count as unable to serve.
+/// Timeout for started servers to elect a leader and serve clients.
 const ELECTION_LIMIT: Duration = Duration::from_secs(40);
 
 /// Time for which a server must keep asking for `quorate accept-loss` before the test runs that command.
@@ -117,7 +117,8 @@ impl Machines {
         found.map(|(machine, _)| *machine).collect()
     }
 
-    /// Waits until `machines` serve, and runs `quorate accept-loss` where a server asks for it.
+    /// Waits until `machines` serve. If a server refuses to serve until an administrator accepts a possible loss of data, runs
+    /// `quorate accept-loss` on it.
     pub(super) fn settle(&mut self, machines: &[u8]) -> Result<()> {
         let (mut since, mut asked_at) = (Instant::now(), None);
         loop {
@@ -168,7 +169,8 @@ impl Machines {
         Ok(())
     }
 
-    /// Returns how often `accept-loss` was needed. Fails if the procedure does not allow that.
+    /// Returns how often the test had to run `quorate accept-loss` to make a server serve. Fails if that is more often than the
+    /// administration procedure under test allows.
     pub(super) fn accepted_losses(&self) -> Result<usize> {
         ensure!(
             self.losses <= self.allowed_losses,
@@ -222,7 +224,7 @@ impl Machines {
         Ok(())
     }
 
-    /// Restarts the servers, and checks that the expected data survives without another `accept-loss`.
+    /// Restarts the servers, and checks that they serve the expected data again, without asking for `quorate accept-loss`.
     pub(super) fn restart_and_check(&mut self) -> Result<()> {
         let expected = self.expected.clone();
         ensure!(

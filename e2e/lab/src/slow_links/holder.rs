@@ -1,5 +1,5 @@
-//! The state of one lock holder, derived from its driver's events and from a rival's view of its lock. Times are Unix
-//! milliseconds.
+//! The state of one client that holds a lock, derived from its library's events and from another client that polls the lock
+//! znode. Times are Unix milliseconds.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,7 +20,8 @@ pub(super) struct Holder {
 }
 
 impl Holder {
-    /// Handles an event of the holder's first session. Later sessions have no lock.
+    /// Handles an event from the lock holder's client library. Events after the session has expired are ignored, because a new
+    /// session does not hold the lock.
     pub(super) fn handle(&mut self, at: u64, event: &[&str]) -> Result<()> {
         match event {
             _ if self.has_expired => {}
@@ -39,7 +40,7 @@ impl Holder {
         Ok(())
     }
 
-    /// Records that the current state has lasted until `now`.
+    /// Records that the client, if it is connected, still assumes at `now` that it holds its lock.
     pub(super) fn observe(&mut self, now: u64) {
         if self.is_connected {
             self.believed_until = now;

@@ -33,7 +33,7 @@ const MBIT: u64 = 2;
 const SESSION: Duration = Duration::from_secs(10);
 const OUTAGE: Duration = Duration::from_secs(3);
 
-/// Number of outages during the backlog, and the time before each.
+/// Number of link outages while the clients work off their backlog, and the pause before each outage.
 const OUTAGES: usize = 3;
 const BEFORE_OUTAGE: Duration = Duration::from_secs(5);
 
@@ -43,18 +43,19 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Interval at which a client of the leader checks whether the locks are still held.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The burst for Curator's cache, 6 MB of events: its znodes, and the length of their parent's name.
+/// Number of znodes created at once below Curator's cache, and the length of their parent's name. Together
+/// they cause 6 MB of watch events.
 const BURST_ZNODES: usize = 3000;
 const NAME_LEN: usize = 2000;
 
-/// kazoo's batch: the number and the size of its reads, and of the writes that follow them.
+/// The count and the size in bytes of the reads, and then of the writes, that the kazoo client sends in one asynchronous batch.
 const READS: (usize, usize) = (600, 10_000);
 const WRITES: (usize, usize) = (3, 700_000);
 
-/// Number of other sessions on the holders' server that never read their replies.
+/// Number of extra sessions that never read their replies, on the server to which the lock-holding clients are connected.
 const NOT_READING: usize = 12;
 
-/// A lock holder's library and network namespace. Its name is also that of its lock.
+/// A client that holds a lock: its name, which is also the lock's name, its library and its network namespace.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Host {
     pub(super) name: &'static str,
@@ -156,7 +157,7 @@ fn beside_stalled_neighbours(server: SocketAddr, work: impl FnOnce() -> Result<(
 
 struct Trial<'a> {
     network: &'a Network,
-    /// The id of the holders' server, a follower.
+    /// The id of the follower to which the lock-holding clients are connected.
     server: u8,
     drivers: Drivers,
     holders: [Holder; 2],
@@ -230,7 +231,8 @@ impl<'a> Trial<'a> {
     }
 
     fn play(&mut self, case: Case) -> Result<()> {
-        // kazoo alternates between sending and receiving. An outage lets its requests get ahead of the replies.
+        // Send kazoo's batch during a link outage. kazoo alternates between sending and receiving, so its requests get far ahead
+        // of the replies only while no reply arrives.
         self.outage(&[KAZOO], |trial| {
             (0..READS.0).try_for_each(|_| trial.request(KAZOO, "get /item 0"))?;
             let write = format!("set /archive {}", WRITES.1);
@@ -262,7 +264,7 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Creates the znodes of Curator's backlog.
+    /// Creates thousands of znodes at once, so that Curator's cache has a backlog of watch events and reads.
     fn write_burst(&mut self) -> Result<()> {
         // Wait for two more znodes, because the cache also holds the two ancestors of the new znodes.
         self.request(CURATOR, &format!("await - {}", BURST_ZNODES + 2))?;
@@ -280,8 +282,8 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Holds back the packets between the server and `hosts` for [`OUTAGE`], and runs `during` at its start. If they
-    /// were dropped, TCP's backoff would extend the outage at random, to up to twice its length.
+    /// Simulates a link outage by delaying the packets between the server and `hosts` for [`OUTAGE`], and runs `during` at its
+    /// start. Dropping the packets instead would let TCP's backoff extend the outage at random, to up to twice its length.
     fn outage(
         &mut self,
         hosts: &[Host],
@@ -303,7 +305,8 @@ impl<'a> Trial<'a> {
             )?;
         }
         during(self)?;
-        // Remove the delay rules before the first packets are released. Otherwise their ACKs would be delayed too.
+        // Remove the firewall rules that delay packets shortly before the first delayed packets are delivered. Otherwise the ACKs
+        // of those packets would be delayed too.
         self.poll((OUTAGE * 5 / 6).saturating_sub(began.elapsed()), |_| false)?;
         links.heal(self.network)?;
         self.poll(OUTAGE.saturating_sub(began.elapsed()), |_| false)?;
@@ -314,7 +317,7 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Cuts the holders' server off from the other servers, while both holders have a backlog.
+    /// Partitions the lock holders' server from the other servers. Both lock holders must still have unanswered requests.
     fn partition(&mut self) -> Result<()> {
         let server = self.server;
         self.poll(Duration::ZERO, |_| true)?;

@@ -32,7 +32,8 @@ const REQUESTS_PER_SESSION: usize = 100;
 const REQUESTS_PER_WATCH: usize = 20;
 const VALUE_BYTES: u64 = 100;
 
-/// Long enough that sessions survive an election, and short enough that those of killed clients expire before the next sample.
+/// The session timeout: long enough to survive an election, and short enough that the sessions of killed clients expire before
+/// the servers' resource use is next sampled.
 const SESSION_TIMEOUT_MS: u64 = 30_000;
 
 /// All clients, in two processes for each library.
@@ -103,7 +104,8 @@ impl Clients {
         Ok(activity)
     }
 
-    /// Kills and replaces the first process of each library. Its sessions are left to expire.
+    /// Kills and restarts one of the two client processes of each library. The sessions of the killed
+    /// processes are left to expire.
     pub(super) fn kill_half(&mut self, progress: &Progress) -> Result<()> {
         for process in self.processes.iter_mut().take(2) {
             process.driver = Drivers::start(progress, &[process.library], &process.logs)?;
@@ -160,11 +162,11 @@ struct Script {
     register: String,
     hosts: String,
     keeps_session: bool,
-    /// Number of earlier sessions.
+    /// Number of sessions that this client had before the current one.
     session: u64,
     /// Number of answered commands in this session.
     step: usize,
-    /// `None` if no command is in flight.
+    /// The send time of the command in flight, or `None` if there is none.
     sent_at_ms: Option<u64>,
 }
 
@@ -222,7 +224,7 @@ impl Script {
             }
             ["changed"] => activity.notifications += 1,
             ["connected" | "disconnected"] => {}
-            // kazoo reports a close like an expiry.
+            // Ignore an expiry while the client is closing its session, because kazoo reports a close as an expiry.
             ["expired"] if self.is_closing() => {}
             _ => bail!("the session {} reports {event:?}", self.name()),
         }

@@ -8,7 +8,7 @@ use std::{fmt, fs, io};
 
 use quorate_testkit::peers::Server;
 
-/// The names of the files that a data directory has, and has had at any scan.
+/// The names of the files in a data directory now, and of all files seen in it so far. The difference shows what was purged.
 pub(super) struct FileHistory {
     directory: PathBuf,
     present: BTreeSet<String>,
@@ -24,7 +24,7 @@ impl FileHistory {
         }
     }
 
-    /// Records the current files, and returns their allocated bytes.
+    /// Records which files the data directory has now, and returns the disk space that they occupy, in bytes.
     pub(super) fn scan(&mut self) -> io::Result<u64> {
         self.present.clear();
         let bytes = walk(&self.directory, &mut self.present)?;

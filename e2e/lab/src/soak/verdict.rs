@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-/// Length of the compared windows, which span two cycles of restarts and at least three snapshots. A warm-up of the
-/// same length fills the buffer of recent writes and the retained snapshots.
+/// Length of the early and the late window of samples that are compared to detect growth. A window spans two cycles of restarts
+/// and at least three snapshots. A warm-up of the same length comes first, in which the servers' buffer of recent writes and
+/// their retained snapshots reach full size.
 const WINDOW_MINUTES: usize = 24;
 
-/// The shorter warm-up and minimum window for descriptors and latency, which do not depend on the snapshot cycle.
+/// The warm-up time and minimum window length for file descriptors and latency. They are shorter than for memory and disk use,
+/// which vary with the snapshot cycle.
 const SHORT_WARM_UP_MINUTES: usize = 2;
 const SHORT_WINDOW_MINUTES: usize = 4;
 
@@ -30,16 +32,16 @@ impl Measure {
         }
     }
 
-    /// The highest level of the last window that does not count as growth, given the level `early` of the first window.
+    /// The highest value at the end of the run that does not count as growth, given the value `early` just after the warm-up.
     fn limit(self, early: u64) -> u64 {
         match self {
-            // The allocator keeps some free pages.
+            // Allow 10 % plus 4 MiB more memory, because the allocator retains some free pages.
             Self::Memory => early + early / 10 + 4096,
-            // The count varies with the server's role and its share of the clients.
+            // Allow eight more file descriptors, because their number varies with the server's role and its share of the clients.
             Self::Descriptors => early + 8,
-            // The number of transactions in a log is random, between half and all of `snapCount`.
+            // Allow 50 % more disk use, because a log holds a random number of transactions, between half and all of `snapCount`.
             Self::Disk => early + early / 2,
-            // The drivers measure whole milliseconds, and share the processors with the servers.
+            // Allow a wide latency margin, because the clients measure whole milliseconds and share the CPUs with the servers.
             Self::MedianLatency => early + early / 2 + 2,
             Self::TailLatency => 2 * early + 20,
         }
@@ -56,7 +58,8 @@ impl Measure {
         sorted.get(sorted.len().checked_sub(1)? / 2).copied()
     }
 
-    /// The levels of the early and the last window, or `None` if the series is too short.
+    /// Summarizes the first window of samples after the warm-up, and the last window, as one value each.
+    /// Returns `None` if the series is too short.
     fn levels(self, series: &[u64]) -> Option<(u64, u64)> {
         let (warm_up, window_min) = match self {
             Self::Memory | Self::Disk => (WINDOW_MINUTES, WINDOW_MINUTES),
@@ -81,7 +84,7 @@ pub(super) struct Samples(BTreeMap<Measure, BTreeMap<String, Vec<u64>>>);
 pub(super) struct Verdict {
     /// The lines of a Markdown table with a row for each series.
     pub(super) table: Vec<String>,
-    /// The series that exceed their limit.
+    /// The names of the series of samples that grew by more than the allowed margin.
     pub(super) grown: Vec<String>,
     /// The series that are too short to judge.
     pub(super) unknown: Vec<String>,

@@ -47,11 +47,11 @@ pub(super) trait Tables {
     /// Writes `number` to `table`. With several replicas, consecutive numbers are written through different replicas.
     fn add(&self, table: &str, number: u32) -> Result<()>;
 
-    /// Returns the numbers that each replica has in `table`, once the replicas have caught up.
+    /// Returns the set of numbers stored in `table` on each of the application's replicas, once the replicas have caught up.
     fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>>;
 }
 
-/// An application with its servers, and the writes to [`BUSY`] that it has acknowledged.
+/// An application under test, its ZooKeeper servers, and the numbers that it has acknowledged writing to the table [`BUSY`].
 struct Run<'a, A> {
     application: A,
     servers: Servers,

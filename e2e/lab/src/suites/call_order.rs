@@ -1,4 +1,5 @@
-//! Tests the rules with which `CallOrder.java` removes races from Curator's tests.
+//! Tests `CallOrder.java`, the JVM agent that removes races from Curator's tests by enforcing the order of
+//! calls that they assume.
 
 use anyhow::{Result, ensure};
 use quorate_testkit::peers::Kind;
@@ -8,7 +9,8 @@ use super::curator;
 use super::result::TestResult;
 use super::workspace::SuiteWorkspace;
 
-/// Curator tests, each with the delay (a `Late.java` argument) that makes it fail unless `CallOrder.java` removes its race.
+/// Curator tests that have a race, each with the client delay that triggers it (an argument for the JVM agent `Late.java`). With
+/// that delay, a test passes only if the agent `CallOrder.java` removes the race.
 const DELAYS: [(&str, &str); 11] = [
     (
         "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
@@ -59,7 +61,7 @@ const DELAYS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Runs each test of [`DELAYS`] with the client delay that would trigger its race.
+/// Checks that each racy Curator test in [`DELAYS`] passes even with the client delay that triggers its race.
 ///
 /// # Errors
 /// When a test does not pass.

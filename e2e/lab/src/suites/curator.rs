@@ -24,7 +24,7 @@ use super::workspace::{SuiteWorkspace, report};
 const RECIPES: &str = "curator-recipes-5.9.0-tests.jar";
 const FRAMEWORK: &str = "curator-framework-5.9.0-tests.jar";
 
-/// The test class written for this project.
+/// The name of this project's own test class for Curator's service discovery.
 const OWN: &str = "ServiceDiscoveryTest";
 
 const LIMIT: Duration = Duration::from_secs(3_000);
@@ -41,19 +41,21 @@ const PARTS: usize = 4;
 const FIRST_PORT: usize = 12_000;
 const PART_PORTS: usize = 4_000;
 
-/// The classes of the Java agents. Each has a jar of the same name, with only a manifest.
+/// The class names of the JVM agents that instrument Curator's tests. Each agent's jar has the same name, and
+/// contains only a manifest.
 const LATE: &str = "Late";
 const AWAIT_CONFIG: &str = "AwaitConfig";
 const CALL_ORDER: &str = "CallOrder";
 
-/// The file that registers a JUnit listener.
+/// The name of the service provider file through which JUnit discovers test listeners.
 const LISTENERS: &str = "org.junit.platform.launcher.TestExecutionListener";
 
 /// The share of the tests that one JVM runs.
 struct Shard {
     /// JUnit console launcher arguments that select the tests.
     selected: Vec<String>,
-    /// The `Late.java` argument that lists the methods to delay. `None` injects no delay.
+    /// The argument for the JVM agent `Late.java`: the client methods to delay in order to trigger a race.
+    /// `None` injects no delay.
     late: Option<String>,
 }
 
@@ -113,7 +115,8 @@ fn run_jar(
     run_parts(progress, workspace, &class_path, &dealt.collect::<Vec<_>>())
 }
 
-/// Runs each of `tests` in its own JVM. Each entry is a test name and the `Late.java` argument that lists the methods to delay.
+/// Runs each of `tests` in its own JVM, with delays injected into the client. Each entry is a test name and the argument for the
+/// JVM agent `Late.java`, which lists the methods to delay.
 ///
 /// # Errors
 /// As [`run_recipes`].

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use super::application::Tables;
 
-/// Request timeout. The timeouts of the Java clients are shorter.
+/// Timeout of an HTTP request to the application's Java client. It is longer than that client's own timeouts.
 const REQUEST_LIMIT: Duration = Duration::from_secs(120);
 
 /// A compiled subclass of `Driver.java`, which may or may not be running.
@@ -70,7 +70,8 @@ impl Driver {
         command
     }
 
-    /// Starts the driver in `java` with the connect string `servers`, and waits until the application answers.
+    /// Starts the application's Java client with the JVM command `java` and the ZooKeeper connect string `servers`, and waits
+    /// until it answers over HTTP.
     pub(super) fn start(
         &mut self,
         mut java: Command,

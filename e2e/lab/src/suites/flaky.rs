@@ -12,7 +12,8 @@ use super::result::{TestResult, TestResults};
 use super::workspace::SuiteWorkspace;
 use super::{Suite, curator};
 
-/// Attempts to reproduce a race before its entry counts as wrong. An overloaded machine delays other threads, too.
+/// Maximum attempts to reproduce a flaky test's race with an injected delay. One attempt can miss, because an overloaded machine
+/// also delays the thread that should win the race.
 const LATE_TRIES: usize = 3;
 
 /// A known flaky test, and the delay that reproduces its race.
@@ -162,8 +163,8 @@ mod tests {
         ] {
             assert!(is_by_chance(read), "{read}");
         }
-        // Not explained by the race: a stale value, a value that was never written, a wrong order, two
-        // missing or two extra values.
+        // These sequences of values read must not be excused as the known race: a stale value, a value that was never written, a
+        // wrong order, two missing values, and two extra values.
         for read in [
             "7, 7, 3, 9",
             "7, 3, 5, 3, 9",

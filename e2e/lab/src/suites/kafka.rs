@@ -14,7 +14,7 @@ use super::servers::Servers;
 #[derive(Debug)]
 pub(super) struct Kafka {
     driver: Driver,
-    /// `None` before the first start.
+    /// The Kafka broker, or `None` before it is first started.
     broker: Option<Broker>,
     progress: Progress,
 }

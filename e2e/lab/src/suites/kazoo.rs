@@ -78,7 +78,7 @@ pub fn run(
 /// Converts a JUnit test name, such as `kazoo.tests.test_x.TestX::test_y`, to a pytest node id.
 fn node_id(name: &str) -> Option<String> {
     let (class, test) = name.split_once("::")?;
-    // The name of a test outside a class has only the module before the `::`.
+    // The part before `::` is `module.Class`, or only `module` for a test outside a class. A class name starts with a capital.
     let (file, class) = match class.rsplit_once('.') {
         Some((module, class)) if class.starts_with(char::is_uppercase) => {
             (module, format!("::{class}"))

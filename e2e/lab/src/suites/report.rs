@@ -30,7 +30,7 @@ impl Comparison {
             .collect()
     }
 
-    /// The names of the tests that do not pass on Apache, on Quorate, or on either.
+    /// The names of the tests that failed or were skipped on at least one of Apache and Quorate.
     fn remarkable(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self
             .apache

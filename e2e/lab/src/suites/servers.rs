@@ -14,7 +14,7 @@ use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, tree};
 /// Number of acknowledged writes before a fault, and again after it.
 const WRITES: usize = 50;
 
-/// Timeout for [`WRITES`] acknowledged writes. The application may have to establish a new session.
+/// Timeout for the application to complete [`WRITES`] writes. It is long because the application may first need a new session.
 const WRITES_LIMIT: Duration = Duration::from_secs(180);
 
 /// Delay before the next write after a failed one.
@@ -157,7 +157,7 @@ impl<F: FnMut(u32) -> Result<()>> Writer<F> {
         self.next += 1;
     }
 
-    /// Writes until [`WRITES`] more numbers are acknowledged.
+    /// Keeps writing through the application until it has acknowledged [`WRITES`] more writes.
     fn write_more(&mut self) -> Result<()> {
         let (began, before) = (Instant::now(), self.acknowledged.len());
         while self.acknowledged.len() < before + WRITES {
