@@ -48,7 +48,7 @@ fn prepared(
         .map_err(|failure| failure.to_string())
 }
 
-/// Returns a survey in which the non-voting server 17 of another site has a newer history than this site's servers.
+/// Returns the servers' reports, in which the non-voting server 17 of another site has a newer history than this site's servers.
 fn newer_standby(serving: bool) -> Survey {
     let report = Report {
         serving,

@@ -142,7 +142,7 @@ fn outdated_voter_outside_the_quorum_is_restarted_at_once() {
     // The new revision was bad, its pod crashes, and the spec was reverted.
     let reverted = healthy(&three, 2).outdated(&[3]).crashing(3);
     check("reverted", reverted, "demo-voter-2 OutdatedAndAbsent");
-    // Voter 3 is unready but still follows the leader, so it counts for the quorum and must wait while voter 1 is down.
+    // Voter 3 is unready but still follows the leader, so it counts for the quorum. Its restart must wait while voter 1 is down.
     let counted = healthy(&three, 2).outdated(&[3]).silent(3).unready(3, 5);
     check("another is away", counted.starting(1, 5), "RollingOut");
 }

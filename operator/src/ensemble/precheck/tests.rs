@@ -44,7 +44,8 @@ fn new_site() -> ZkEnsemble {
     object
 }
 
-/// Returns the ensemble that the planner gets, after at most one rebuild of the status.
+/// Runs the precheck, and runs it again if it has rebuilt the status from the volumes. Returns the validated ensemble, or the
+/// reason why it is blocked.
 fn adopt(mut object: ZkEnsemble, observed: &Observed) -> Result<ValidatedEnsemble, Blocked> {
     for _ in 0..2 {
         let ensemble = validate(&object, &defaults()).unwrap().unwrap();
@@ -88,7 +89,7 @@ fn new_ensemble_without_annotated_volumes_uses_its_uid_as_ensemble_id() {
     let taken = adopt(new(3), &Observed::default()).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
     assert!(!taken.formation.complete);
-    // Volumes from an older operator have no annotations, so only their servers can detect a foreign ensemble id.
+    // Volumes from an older operator have no annotations. If they hold another ensemble's data, only the servers can detect it.
     let unknown = [1, 2, 3].map(|id| (id, VolumeOrigin::default()));
     let taken = adopt(new(3), &left(&unknown)).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
@@ -144,7 +145,8 @@ fn volumes_of_different_or_unknown_ensembles_block_adoption() {
     let unknown = left(&[(1, known()), (2, VolumeOrigin::default()), (3, known())]);
     let why = unclear(3, &unknown);
     assert!(why.contains("data-demo-voter-1 does not say"), "{why}");
-    // If no volume records the members, all voters of the spec start with a vote, so each of their volumes must be identified.
+    // If no volume records the membership, every voter of the spec starts with a vote. So each of their volumes must be annotated
+    // with its ensemble id.
     let no_members = VolumeOrigin {
         members: None,
         ..known()
@@ -364,8 +366,8 @@ fn cloned_ensemble_gets_the_copied_voters_with_its_own_host_names_and_a_higher_e
                 .into_iter()
                 .eq(voters.iter().map(|id| server_line(&valid(3), *id, false)))
         );
-        // The new epoch must exceed that of a forced recovery that the annotations have missed, but stay within the largest
-        // epoch increase that servers accept.
+        // The original may have had forced recoveries, which skip epochs, after its volumes were last annotated. The clone's
+        // epoch must exceed those epochs, but stay within the largest increase that servers accept.
         let leap = members.version.epoch() - 5;
         assert!(((6 << 16) - 64..=1 << 20).contains(&leap), "{leap}");
         assert!(!members.version.is_of_reconfiguration());

@@ -150,8 +150,8 @@ fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
                     "{seed}: {nodes:?}"
                 );
             }
-            // A node may change its client address only if a zone would otherwise lose its clients, or an address would have
-            // no node.
+            // A node may move to another client address only if the assignment is unsound: an address has no node, or a zone with
+            // several nodes has all or none of them behind address 0.
             let is_sound = |nodes: &BTreeMap<String, Addresses>| {
                 let is_local = |zone: &&str| {
                     let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));

@@ -193,7 +193,8 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     rotate(&mut world.cluster(), 1);
     converge(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
-    // Rotate twice, so that the servers know neither of the operator's keys and their rejection gets reported too.
+    // Rotate twice, so that the servers accept neither the current nor the previous key. This also checks the reports of a failed
+    // login for leaked secrets.
     rotate(&mut world.cluster(), 2);
     rotate(&mut world.cluster(), 3);
     world

@@ -230,7 +230,8 @@ impl Harness {
         planned
     }
 
-    /// Runs the operator's lag poll against the first site's leader, and returns the number of reconciles that it triggers.
+    /// Lets the operator ask the first site's leader once whether a voter lags. Returns the number of reconciles that this
+    /// triggers.
     pub(crate) fn poll_lag(&mut self) -> usize {
         let operator = self.runtime.block_on(self.sites[0].running_operator());
         self.runtime.block_on(lag_poll::poll(&operator, None)).len()

@@ -112,7 +112,7 @@ fn kill(world: &World, id: u8, loses_pod: bool, keeps_quorum: bool) -> Result<()
         if claim_uid(cluster) != claim {
             return Err("its volume is gone".to_owned());
         }
-        // A bad image or setting may take down one voter, because the operator cannot detect it without trying.
+        // Tolerate one voter that fails to start from a bad image or setting: the operator can detect those only by trying them.
         match zab.runs(id) || (fails_unforeseeably(cluster, id) && count_victims(cluster, zab) == 1)
         {
             true => Ok(()),

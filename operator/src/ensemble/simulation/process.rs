@@ -25,8 +25,8 @@ use crate::traces::ReconcileTraces;
 /// Virtual time between reconciles, in seconds.
 const RECONCILE_INTERVAL_S: i64 = 3;
 
-/// Virtual time, in seconds, after a reconcile that has changed nothing. It covers the time for which a new pod must be
-/// stable.
+/// Virtual time, in seconds, that passes after a reconcile that has changed nothing. It is long enough for a new ready pod to
+/// count as stable.
 const WAITING_INTERVAL_S: i64 = 10;
 
 /// The ensemble counts as converged after more than this many consecutive idle reconciles.

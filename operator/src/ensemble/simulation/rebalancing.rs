@@ -91,7 +91,8 @@ async fn operator_rebalances_once_and_again_only_after_a_server_has_restarted() 
     uneven
         .world
         .with(|cluster, zab| cluster.lose_pod(zab, "demo-voter-2"));
-    // No connection is closed: at first the status is stale and still says Ready, and later the new pod is too young.
+    // No connection is closed after the loss of a pod. The stale status still says `Ready` at first, and then the replacement pod
+    // has not been up for long enough.
     assert_eq!(uneven.balance(5, true).await, 0);
     uneven.balance(40, true).await;
     assert!(uneven.is_even());

@@ -118,7 +118,8 @@ async fn no_stateful_set_is_created_while_volumes_belong_to_different_ensembles(
     assert_eq!(condition(&world, "Ready")[0], "True");
 }
 
-/// Returns recreated ensembles whose objects have no owner: one with its own CA, and one with an issuer.
+/// Returns two worlds whose `ZkEnsemble` was deleted with `--cascade=orphan` and recreated, so that its objects have no owner.
+/// One uses the operator's own CA, and the other an `issuerRef`.
 pub(super) async fn orphaned() -> Vec<World> {
     let mut worlds = Vec::new();
     for issuer in [Value::Null, json!({"name": "corp"})] {

@@ -14,8 +14,8 @@ struct Run {
     rounds: u32,
 }
 
-/// Each server starts with (movable, sensitive) connections. `reconnect` maps a closing server and a random server to
-/// the one that gets the client.
+/// Runs the balancer to its end. `start` has each server's counts of connections that are safe to close (movable) and that are
+/// not (sensitive). Given a closed client's server and a random server, `reconnect` returns the client's next server.
 fn run(
     seed: u64,
     start: &[(u64, u64)],

@@ -1,4 +1,5 @@
-//! Tests the conversion of each format version, and the refusal of everything else.
+//! Tests the import of ClickHouse Keeper snapshots in each supported format version, and the refusal of unsupported or damaged
+//! ones.
 
 use std::io::{self, Read};
 
@@ -31,7 +32,7 @@ fn refused(file: &[u8]) -> KeeperError {
     convert(file).unwrap_err()
 }
 
-/// The items of the snapshot that a server would write.
+/// Serializes `database` as a ZooKeeper snapshot, and returns the items parsed from it.
 fn items(database: &Database) -> Vec<SnapshotItem> {
     let mut body = BytesMut::from(database.snapshot().collect::<Vec<_>>().concat().as_slice());
     let mut parser = BodyParser::new(64 << 20);
@@ -273,7 +274,8 @@ fn absurd_counts_and_lengths_allocate_nothing() {
 #[test]
 fn snapshot_with_zstd_decompression_bomb_is_reported_as_damaged() {
     let magic = [0x28, 0xb5, 0x2f, 0xfd].as_slice();
-    // A window of 128 KiB. Then a raw block of 7 bytes: the version, and a length of 2^35 for the metadata.
+    // A zstd frame header with a 128 KiB window, then a raw block of 7 bytes: the snapshot version, and 2^35 as the metadata
+    // length.
     let start = [0, 0x38, 7 << 3, 0, 0, 7, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
     // Each of these run-length blocks expands to 128 KiB.
     let blocks = [2, 0, 0x10, 0].repeat(100_000);

@@ -191,7 +191,8 @@ async fn apaches_uncommitted_tail_is_not_uploaded_even_if_it_leaves_the_digest_u
     fake.depose(vec![TxnBody::CreateSession { timeout_ms: 4000 }]);
     fake.rejoin_by_snapshot();
     fake.write(1);
-    // Purge the snapshot that reveals the gap in the history, but keep the log file that contains the gap.
+    // Purge the leader's snapshot, which shows that the server skipped transactions. Keep the log file with the uncommitted
+    // proposal.
     fake.snapshot();
     fake.purge(1);
     fake.back_up(&mut agent).await;
@@ -287,8 +288,8 @@ async fn run_competing_pass(
     }
 }
 
-/// Returns an agent that uploads every 30 s. Another agent must therefore wait for more than a minute to take over,
-/// unless a new journal record proves that this one is alive.
+/// Returns an agent that uploads every 30 s. A competing agent waits for more than a minute before it takes over the backup, and
+/// gives up if the returned agent writes a journal record meanwhile.
 async fn slow_agent(fake: &mut FakeEnsemble, bucket: &FaultyStore) -> Archive {
     let options = BackupOptions {
         log_every: Duration::from_secs(30),
@@ -361,7 +362,7 @@ async fn changed_encryption_key_is_rejected_unless_previous_key_is_also_listed()
         (vec![old], true),
         (vec![], false),
         (vec![new], false),
-        // The old secret key may be lost.
+        // The old public key is enough to continue the backup under a new key, because the old secret key may have been lost.
         (vec![&*public, new], true),
         (vec![new], true),
         (vec![old], false),

@@ -38,7 +38,7 @@ async fn run(has_writes: bool) {
                 };
                 fake.commit(SESSION, body);
             }
-            // Each pass reads the current log file from its start.
+            // Start a new log file often to keep the test fast, because each backup pass reads the current file from its start.
             if pass % 16 == 0 && has_writes {
                 fake.roll();
             }

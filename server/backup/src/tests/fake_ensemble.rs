@@ -26,7 +26,8 @@ pub(super) const SESSION: SessionId = SessionId(0x0700);
 pub(super) const HOUR_MS: i64 = 3_600_000;
 pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Agent options for tests: audit in every pass, and wait only milliseconds for a competing agent.
+/// Agent options for tests: check the store for lost and expired objects in every pass, and wait only milliseconds for a
+/// competing agent.
 pub(super) const OPTIONS: BackupOptions = BackupOptions {
     log_every: Duration::from_millis(1),
     snapshot_every: Duration::from_hours(24),
@@ -315,7 +316,7 @@ impl FakeEnsemble {
         zxids
     }
 
-    /// Deletes all but the newest `keep` snapshots and the logs that they need.
+    /// Keeps the newest `keep` snapshots and the logs that they need, and deletes all other snapshots and logs.
     pub(super) fn purge(&self, keep: usize) {
         let (snapshots, logs) = (self.names("snapshot."), self.names("log."));
         let oldest = snapshots[snapshots.len().saturating_sub(keep)];
@@ -335,7 +336,7 @@ impl FakeEnsemble {
         restore(from, target, &self.path()).await.unwrap();
         (self.offline_at, self.uncommitted) = (None, None);
         self.db = load(&self.path());
-        // The first leader takes its epoch from the clock.
+        // A real leader derives the first epoch after a restore from the wall clock. Model that as a large jump in the epoch.
         let by_clock = z(self.committed.epoch().0 + Epoch::RECOVERY_GAP, 0);
         self.committed = self.db.last_applied();
         self.now_ms += 1000;

@@ -17,7 +17,8 @@ fn snapshot(zxid: i64) -> Vec<u8> {
     snapshot.file()
 }
 
-/// Three snapshots, each with its index as its zxid. The newest is incomplete.
+/// Returns the files of three Keeper snapshots, each with the log index in its name as its zxid. The newest is incomplete, as its
+/// `tmp_` marker file shows.
 fn snapshots() -> [(&'static str, Vec<u8>); 4] {
     [
         ("snapshot_9.bin.zstd", snapshot(9)),

@@ -56,7 +56,7 @@ struct World<'a> {
     has_clock_jumps: bool,
     has_losses: bool,
     promised: Vec<Report>,
-    /// Whether an object was corrupted without a change in size, and no read-back has succeeded since.
+    /// Whether a stored object was corrupted without a change in size, and the agent has not verified the backup's content since.
     has_hidden_damage: bool,
     coverage: &'a mut Coverage,
 }
@@ -160,8 +160,8 @@ impl<'a> World<'a> {
             29 if is_online => self.fake.roll(),
             30..33 => self.fake.now_ms += 1000 * self.below(1200) as i64,
             33..35 if is_online => self.kill_agent().await,
-            // Let clocks jump only after the first recovery point, because a wrong time in the first
-            // journal record is undetectable.
+            // Let clocks jump only after the agent has reported a recovery point. A jump before the backup's first journal record
+            // would be undetectable, because no earlier time is on record.
             35 if self.has_clock_jumps && !self.promised.is_empty() => self.jump(),
             36 if self.has_losses => self.lose_object(),
             37 if !self.keys.is_empty() => {
@@ -219,7 +219,8 @@ impl<'a> World<'a> {
     async fn pass(&mut self) {
         let mut errors = Vec::new();
         while let Err(error) = self.try_pass().await {
-            // The agent cannot tell this server from an unrelated ensemble, so apply the remedy that its error names.
+            // The agent cannot tell a restored ensemble from an unrelated one. Restart it with `after_restore`, as its error
+            // advises.
             if matches!(
                 error,
                 BackupError::OtherEnsemble {
@@ -229,7 +230,8 @@ impl<'a> World<'a> {
             ) {
                 (self.options.after_restore, self.agent) = (true, None);
             }
-            // The key was rotated twice between two passes, so give the agent the backup's current key again.
+            // If the key was rotated twice between two passes, the agent lacks the key that the backup uses. Give it that key
+            // again.
             if let BackupError::OtherKey { recipients, .. } = &error {
                 let newest = self.keys.pop().unwrap();
                 self.keys.extend([recipients[0].clone(), newest]);
@@ -282,7 +284,8 @@ impl<'a> World<'a> {
         self.fake
             .restore_from(StateSource::Backup(self.reader()), target)
             .await;
-        // Two restores of one backup reuse a zxid. The model's history must be ordered by zxid, so drop the superseded states.
+        // A second restore of one backup can reuse a zxid. Drop the model's states from that zxid on, to keep its history
+        // ordered.
         if self.fake.history.last().unwrap().zxid <= before {
             let restored = self.fake.history.pop().unwrap();
             self.fake.history.retain(|state| state.zxid < restored.zxid);
@@ -363,7 +366,8 @@ impl<'a> World<'a> {
                 assert!(*zxid >= last.zxid, "{zxid} is older than {last:?}");
             }
             self.check_restore(&target, restored);
-            // An import from the server's directory has no agent timestamps, so it cannot detect a jump of the leader's clock.
+            // A restore from the server's directory lacks the agent's timestamps, so it cannot detect a jump of the leader's
+            // clock.
             let is_checkable = !(self.has_clock_jumps && matches!(target, RestoreTarget::Time(_)));
             if self.fake.offline_at.is_none() && is_checkable && self.one_in(2) {
                 self.check_import(target).await;

@@ -1,4 +1,5 @@
-//! Tests that the retention period belongs to the backup, and that expiry frees a full store.
+//! Tests that the retention period is stored in the backup and outlasts the agent that set it, and that deleting expired objects
+//! makes room in a full store.
 
 use std::time::Duration;
 

@@ -186,7 +186,8 @@ async fn large_snapshot_round_trips_through_store_that_requires_checksums_and_in
         );
     }
     fake.snapshot();
-    // An earlier agent has claimed the folder, so the snapshot is the next agent's first write.
+    // Let a first agent write only the object that claims the backup folder, so that the snapshot is the next agent's first
+    // write.
     let mut killed = fake.agent(&bucket.store()).await;
     bucket.bucket().writes_left = Some(1);
     killed.pass(&fake.observe()).await.unwrap_err();

@@ -7,8 +7,8 @@ use zk_wire::{Epoch, Round, Sid, Zxid};
 use crate::helpers::THREE;
 use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, old_release, z};
 
-/// Runs for a second, and returns whether the server only asked for the votes of `round` without voting itself.
-/// The transport keeps only one message per peer.
+/// Runs for a second, and returns whether the server sent only polls: notifications without a candidate and from before `round`,
+/// which make the peers reply with their votes. The transport keeps only one message per peer.
 fn only_polls(s: &mut ScriptedServer, round: Round) -> bool {
     s.votes.clear();
     s.run(1_000);

@@ -1,4 +1,4 @@
-//! Tests the refusal of writes that would grow the data beyond the capacity of a quorum.
+//! Tests that the leader refuses a write that grows the data unless a quorum of the voters has room for it.
 
 use zk_core::capacity::Resource;
 use zk_core::db::SITE_REGISTRY_PATH;
@@ -60,7 +60,8 @@ fn with_data() -> (Cluster, ConnId) {
     (c, conn)
 }
 
-/// Creates children of `/` until they have used up their share of the capacity reserve.
+/// Creates children of `/` until one is refused. The children of one znode may use only a share of the reserve above the capacity
+/// limit.
 fn use_allowance(c: &mut Cluster, conn: ConnId) {
     let mut n = 0;
     for len in [1000, 0] {
@@ -217,7 +218,7 @@ fn superuser_can_write_the_multi_cluster_registry_node_at_the_memory_limit() {
 fn acl_reused_by_another_node_frees_no_capacity_for_a_new_acl() {
     let set_acl = |path: &str, perms| Request::SetAcl {
         path: path.into(),
-        // This ACL is too large to fit into the capacity reserve.
+        // This ACL is too large for the reserve above the capacity limit, from which small writes may borrow.
         acl: Some(
             (0..300)
                 .map(|n| Acl {

@@ -98,7 +98,7 @@ pub(crate) struct Cluster {
     pub(crate) resets: Vec<ConnId>,
     /// A readable log of packets and events, one per line.
     pub(crate) trace: Vec<String>,
-    /// A log of the per-namespace read and write events, one per line.
+    /// A log of the events that count read and written bytes per namespace (top-level znode), one per line.
     pub(crate) traffic: Vec<String>,
     /// All emitted `PeerEvent`s, each with the id of the server that emitted it.
     pub(crate) events: Vec<(i64, PeerEvent)>,
@@ -111,7 +111,7 @@ pub(crate) struct Cluster {
     pub(crate) reconfig: ReconfigSettings,
     /// Session settings for members that start later.
     pub(crate) sessions: SessionModes,
-    /// Node settings for members that start later.
+    /// Settings for container nodes, TTL nodes and quotas, for members that start later.
     pub(crate) kinds: NodeSettings,
     pub(crate) auth: AuthSettings,
     /// The `readOnly` flag in the connect requests of new clients.
@@ -137,7 +137,8 @@ pub(crate) struct Cluster {
     stalled: BTreeSet<LinkId>,
     /// A member that receives nothing on its quorum port.
     pub(crate) deaf: Option<i64>,
-    /// The one-way delay of packets on replication links, and on lease links.
+    /// The one-way delay of packets on replication links, and on lease links (a learner's second connection, for session
+    /// renewals).
     pub(crate) delays_ms: (u64, u64),
     /// Delayed packets by their time of arrival.
     in_transit: BTreeMap<u64, Vec<(Sid, Input)>>,

@@ -163,7 +163,7 @@ fn queued_container_cleanup_does_not_delete_a_container_that_was_recreated_meanw
     let mut c = Cluster::new(THREE);
     c.kinds.container_check_interval_ms = 5000;
     (c.sync_limit, c.session_timeout_ms) = (10, 20_000);
-    // One write that waits for the disk fills the backlog.
+    // The limit on unflushed bytes is so low that a single unflushed write makes later writes queue up.
     c.limits.disk_backlog_bytes = 500;
     (1..=3).for_each(|sid| c.start(sid));
     c.run(3000);

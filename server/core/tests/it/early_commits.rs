@@ -1,4 +1,5 @@
-//! Tests to whom and when a leader offers early commits, and what it sends to a follower that returns after an offer.
+//! Tests early commits: a leader that has flushed a transaction lets a follower commit it as soon as the follower has flushed it
+//! too. Covers who gets this offer and when, and how a follower that reconnects after an offer is synchronized.
 
 use zk_core::LinkId;
 use zk_wire::Zxid;
@@ -15,7 +16,7 @@ fn willing(sid: i64) -> LearnerInfo {
     }
 }
 
-/// Returns the early commit offers that the leader has sent on `link` since the last call.
+/// Returns the zxids of the `CommitIfLogged` packets that the leader has sent on `link` since the last call.
 fn offers(s: &mut ScriptedServer, link: LinkId) -> Vec<Zxid> {
     let offer = |packet| {
         let Packet::CommitIfLogged(zxid) = packet else {

@@ -56,7 +56,7 @@ fn get(n: i32) -> (i32, Request) {
     (n, Request::GetData { path, watch })
 }
 
-/// Returns a read whose reply has `count` copies of a value.
+/// Returns a multiRead that gets the data of the same znode `count` times.
 fn copies(count: usize) -> (i32, Request) {
     (
         1,
@@ -163,7 +163,8 @@ fn client_with_a_backlog_is_shed_after_it_unless_it_holds_a_lock() {
 fn session_outlasts_its_timeout_while_the_server_does_not_read_its_socket() {
     let (mut c, _) = ensemble();
     let (conn, _) = c.connect(1, None);
-    // The other connection fills the budget with a complete frame. It is not stalled by its client, so it is not evicted.
+    // A second connection fills the memory budget for requests. Its frame is complete, so the server does not close it as
+    // stalled.
     let (other, _) = c.connect(1, None);
     report(&mut c, other, SocketEvent::Received(BUDGET));
     report(&mut c, conn, SocketEvent::Announced(50_000));

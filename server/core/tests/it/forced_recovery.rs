@@ -12,7 +12,7 @@ use crate::helpers::{create, exists, three};
 /// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
 
-/// A forced membership of only server 3. Its version has epoch 1 plus the recovery gap of 0x10000.
+/// A forced membership of only server 3. The epoch in its version is 1 plus 0x10000, the number of epochs that a recovery skips.
 const FORCED: &str = "server.3=c:2888:3888\nversion=1000100000000";
 
 #[track_caller]
@@ -24,7 +24,8 @@ fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     answers.first().expect("an answer").1
 }
 
-/// Checks that server `sid` keeps its data and reports the fork, and then runs `accept-loss` on it.
+/// Checks that server `sid` keeps its data and reports a conflict with the recovered history. Then runs `accept-loss`, which lets
+/// it give up the conflicting transactions.
 #[track_caller]
 fn accept_loss(c: &mut Cluster, sid: i64) {
     let (status, fork) = (c.status(sid), c.status(3).forks[0]);

@@ -109,7 +109,7 @@ fn equally_slow_disks_elect_a_leader_at_the_first_attempt() {
     let mut c = three();
     (1..=3).for_each(|sid| c.hang_disk(sid));
     c.transfer(3, Some(2));
-    // One step for acceptedEpoch and one for currentEpoch, each just within initLimit.
+    // Let the disks flush twice, for `acceptedEpoch` and for `currentEpoch`. Each flush takes just under `initLimit`.
     for _ in 0..2 {
         c.run(4500);
         for sid in [1, 3, 2] {
@@ -145,7 +145,8 @@ fn a_reconnect_waits_only_for_the_writes_of_its_own_session() {
     }
 }
 
-/// Keeps the backlog full for 12 s. The `slow` disks complete their writes every `flush_ms`, which is no stall.
+/// Keeps the queue of unflushed writes full for 12 s. The disks of the servers `slow` flush every `flush_ms`, which is often
+/// enough not to count as hung.
 fn saturate(slow: &[i64], flush_ms: u64) -> Cluster {
     let mut c = Cluster::new(THREE);
     (c.sync_limit, c.session_timeout_ms) = (10, 20_000);

@@ -28,7 +28,7 @@ fn leader_detects_quorum_loss_by_heartbeat_timeout_and_refuses_new_clients() {
     c.pause(2);
     c.run(2200);
     assert!(c.status(3).learners.iter().all(|learner| !learner.synced));
-    // New clients wait for another tick, in case the followers are only paused.
+    // The leader refuses new clients only after another tick, in case its followers are only paused.
     c.run(1000);
     c.connect(3, None);
     assert_eq!(

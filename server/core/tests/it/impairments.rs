@@ -28,8 +28,8 @@ fn observer(local_sessions: bool) -> (ScriptedServer, LinkId) {
     (s, link)
 }
 
-/// Delivers a transaction and a heartbeat each second. `clocks` maps the time of arrival to the leader's monotonic and
-/// wall time of sending.
+/// Delivers a transaction and a heartbeat each second. Given the observer's time when they arrive, `clocks` returns the leader's
+/// monotonic time and wall time when it sent them.
 fn stream(
     (s, link): &mut (ScriptedServer, LinkId),
     seconds: u64,

@@ -29,7 +29,8 @@ fn uncommitted_proposal_is_committed_when_its_leader_is_reelected() {
     assert_eq!(c.headers(conn), [(1, 0)]);
 }
 
-/// A quorum still has the table of session reconnects from the last epoch that served, so the session provably has not moved.
+/// A quorum still knows every session reconnect of the last epoch that served clients. That proves that the client's session has
+/// not moved to another server.
 #[test]
 fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     let mut s = Setup::new(3, THREE).start();
@@ -40,7 +41,8 @@ fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
     s.close_link(links[0]);
     s.run(1000);
     let rejoins = |s: &mut ScriptedServer| {
-        // The server has failed to lead, so it votes only after the others have failed to elect a leader without it.
+        // After a failed attempt to lead, the server holds back its vote to let the others elect a leader first. So they vote
+        // twice.
         s.all_agree();
         s.run(1000);
         s.all_agree();

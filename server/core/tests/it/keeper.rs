@@ -55,7 +55,7 @@ fn ensemble(config: &str, configure: impl FnOnce(&mut Cluster)) -> Cluster {
 /// Three servers that hold [`TREE`].
 struct Fixture {
     c: Cluster,
-    /// The client under test, which has no identity.
+    /// The client under test, which has not authenticated.
     client: Client,
     /// A superuser on the second follower, in Apache's dialect. Its session owns the ephemeral node `/a/e`.
     admin: Client,

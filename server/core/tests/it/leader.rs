@@ -140,7 +140,7 @@ fn learner_still_in_its_handshake_does_not_confirm_the_quorum_for_a_sync() {
     s.ack(&links);
     s.answers(client);
     s.mute.extend(links);
-    // A learner that is still in its handshake may have followed another leader until now.
+    // A learner in its handshake may have followed another leader until now, so it does not prove that this server still leads.
     let link = s.accept_link();
     s.receive(link, Packet::FollowerInfo(info(1)));
     s.asks(client, 1, sync());
@@ -206,7 +206,8 @@ fn diff_from_the_log_falls_back_to_snap_if_a_gap_precedes_the_in_memory_history(
     let behind = &LOG[2..];
     check_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
     check_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
-    // The in-memory history has advanced since the log was read. This leaves a gap within an epoch, or at the start of the next.
+    // The log read ends before the in-memory history begins, because that history has advanced meanwhile. The missing zxids are
+    // within an epoch, or at the start of the next.
     check_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
     check_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
     check_sync(3, (1, 2), Some(&[]), "SNAP", &[]);

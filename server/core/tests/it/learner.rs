@@ -155,7 +155,8 @@ fn learner_that_cannot_truncate_its_log_requests_a_snapshot() {
     s.all_follow(3);
     let link = complete_dial(&mut s);
     says(&mut s, link, [Packet::LeaderInfo(Epoch(3))]);
-    // The leader's vote was below this server's history, so the snapshot request must not count as support for that leader.
+    // This server's history is newer than the leader's. The zxid 0 that requests a snapshot hides this, so the server omits its
+    // epoch to keep the leader from counting it towards a quorum.
     let asks = Packet::AckEpoch {
         last_zxid: Zxid::ZERO,
         current_epoch: None,
@@ -303,7 +304,8 @@ pub(crate) fn with_client(setup: Setup) -> (ScriptedServer, LinkId, zk_core::Con
     (s, link, client)
 }
 
-/// A pending reconfiguration may need the observer's vote before any observer master can serve.
+/// A pending reconfiguration may make the observer a voter that the quorum needs. No observer master (a follower that feeds
+/// observers) could then serve until the observer has connected to the leader.
 #[test]
 fn an_observer_that_reaches_no_master_connects_to_the_leader() {
     let mut c = Cluster::new(&format!("{THREE}\nserver.4=d:2888:3888:observer"));

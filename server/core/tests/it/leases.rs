@@ -124,7 +124,8 @@ fn dead_lock_holders_session_expires_within_a_bounded_delay_after_a_watch_notifi
     let (writer, _) = c.connect(3, None);
     c.send(3, writer, 1, create("/a", 0));
     assert_eq!(c.headers(conn), [(2, -101), (-1, 0)]);
-    // The session lives until the client's read timeout, and expires at the first tick after 5/4 of its timeout.
+    // The session must outlive the client's read timeout, counted from the notification. It expires at the first tick after 5/4
+    // of the session timeout.
     c.run(13_400);
     assert!(!has_expired(&c));
     c.run(4700);

@@ -117,7 +117,8 @@ fn server_without_history_metadata_rejoins_its_own_ensemble_and_refuses_a_newly_
     }
 }
 
-/// Servers 1 and 2 have accepted a loss and written `/since`. Server 3 has the higher epoch, and refuses them.
+/// Returns an ensemble in which servers 1 and 2 have continued without `/acked` after `accept-loss`, and written `/since`. Server
+/// 3 still has `/acked` and a higher epoch, and refuses to follow them.
 fn diverged() -> Cluster {
     let mut c = three();
     write(&mut c, 3, "/old");
@@ -189,7 +190,7 @@ fn snap_sync_from_apache_archives_local_data_unless_the_leader_has_a_later_txn_o
     }
 }
 
-/// Three running servers, each of which has run alone and has a znode with its own id.
+/// Returns three running members with unrelated histories: each has first run standalone and written its own znodes.
 fn three_histories() -> Cluster {
     let mut c = Cluster::new(THREE);
     c.standalone = true;

@@ -1,4 +1,4 @@
-//! Tests member lists without a version, as a person or a template writes them, beside the configs in the data.
+//! Tests how servers combine a config file's unversioned member list with the versioned config that is stored in their data.
 
 use zk_wire::Sid;
 use zk_wire::membership::Membership;
@@ -155,7 +155,7 @@ fn wildcard_with_which_the_leader_lists_itself_never_becomes_an_address_on_a_fol
     let leader_host = |c: &Cluster, sid| config(c, sid).servers[&Sid(3)].host.clone();
     assert_eq!((config(&c, 3).version, leader_host(&c, 1)), (0, "c".into()));
 
-    // An incremental reconfiguration repeats the leader's own line.
+    // An incremental reconfiguration copies the leader's own `server.N` line, whose wildcard must not reach the followers.
     c.join(4, &lines(&[1, 2, 3, 4]));
     c.run(3000);
     assert_eq!(ask(&mut c, 1, change(Some(&line(4)), None, -1)), 0);

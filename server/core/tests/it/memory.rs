@@ -1,4 +1,5 @@
-//! Tests servers that lack the memory for a second tree, or for more copies of pages.
+//! Tests servers that are short of memory: a learner that cannot hold a leader's snapshot beside its own tree, and a leader that
+//! must throttle writes.
 
 use zk_core::{Input, MemoryPressure};
 use zk_wire::Sid;
@@ -8,7 +9,7 @@ use zk_wire::recovery::SetAside;
 use crate::cluster::Cluster;
 use crate::helpers::{create, three};
 
-/// Runs until a snapshot is about to reach `sid`, and announces it as the shell does.
+/// Runs until a snapshot is about to reach `sid`, and first delivers the SNAP packet, as the real network layer does.
 fn announce_snapshot(c: &mut Cluster, sid: i64) {
     c.run_until(|c| matches!(c.next(), Some((to, Input::LeaderSnapshot { .. })) if to == sid));
     let Some((_, &Input::LeaderSnapshot { link, zxid, .. })) = c.next() else {
@@ -18,7 +19,7 @@ fn announce_snapshot(c: &mut Cluster, sid: i64) {
     c.deliver((Sid(sid), Input::LeaderPacket { link, packet }));
 }
 
-/// Returns an ensemble whose server 3 has an uncommitted write, and has unloaded its tree instead of truncating.
+/// Returns an ensemble whose server 3 has an uncommitted write, and has dropped its tree to make room for the leader's snapshot.
 fn unloaded() -> Cluster {
     let mut c = three();
     let (conn, _) = c.connect(3, None);

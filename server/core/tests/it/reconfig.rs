@@ -461,7 +461,8 @@ fn reconfig_truncated_from_the_log_is_no_longer_the_pending_config() {
     assert_eq!(proposed(&c), None);
 }
 
-/// Server 4 would vote for itself in every round, but it needs the vote of server 1, which has never seen a config with it.
+/// The proposed config has the voters 1 and 4. Server 4 cannot win under it, because server 1 has never seen that config, so
+/// server 4 must not block the election by voting for itself in every round.
 #[test]
 fn leader_is_elected_after_a_crash_mid_reconfig_although_a_new_server_lists_itself_as_a_voter() {
     let mut c = three();
@@ -486,7 +487,8 @@ fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
         c.join(sid, &lines(&[1, 2, 3, sid]));
     }
     c.run(5000);
-    // Only the two joining servers log the change. Just one other voter of that config then reports a leader, which is no quorum.
+    // Only the joining servers 4 and 5 keep the proposed config {3, 4, 5}. Of its voters, only server 3 will then report a leader
+    // to them, which is less than a quorum of that config.
     let disks = [1, 2, 3].map(|sid| (sid, c.disk(sid)));
     c.pause(1);
     c.pause(2);

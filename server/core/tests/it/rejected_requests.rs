@@ -64,7 +64,7 @@ fn unknown_or_internal_opcode_fails_in_order_and_closes_the_connection() {
     }
 }
 
-/// Apache decodes some requests only after it has assigned their zxid.
+/// This matches Apache, which detects some malformed requests only after it has assigned them a zxid.
 #[test]
 fn write_with_a_null_path_consumes_a_zxid_and_other_malformed_requests_do_not() {
     const PATH: &[u8] = b"\0\0\0\x02/a";

@@ -63,7 +63,8 @@ fn only_the_first_role_change_waits_for_in_flight_writes_and_only_if_clients_may
     }
 }
 
-/// Without an `EpochSealed` packet, the old leader may have kept serving, and the session may have moved to another server.
+/// With `EpochSealed`, a leader confirms that it has stopped serving and has reported every session reconnect. Without that
+/// packet, the session may have moved to another server unnoticed.
 #[test]
 fn client_resumes_under_a_leader_without_session_move_tracking_only_if_the_old_epoch_ended_cleanly()
 {

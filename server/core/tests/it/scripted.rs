@@ -65,7 +65,7 @@ pub(crate) fn process(sid: i64, id: u64) -> LearnerInfo {
     }
 }
 
-/// Returns the handshake of a follower whose release supports leadership transfers but no session packets.
+/// Returns the handshake of a follower that supports leadership transfers, but no other extension of the quorum protocol.
 pub(crate) fn info(sid: i64) -> LearnerInfo {
     LearnerInfo {
         accepted_epoch: Epoch(0),

@@ -1,4 +1,5 @@
-//! Tests when a leader sends its log in segments to a follower that asks for it.
+//! Tests when a leader synchronizes a follower by sending its log in segments, if the follower asks for that in place of a
+//! snapshot.
 
 use zk_core::db::LogEntry;
 use zk_core::{DiskOp, Input, LinkId};

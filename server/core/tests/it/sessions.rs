@@ -307,7 +307,7 @@ fn write_after_a_global_sessions_close_is_not_accepted_as_a_local_session_write(
     let (old, session) = c.connect(1, None);
     c.send(1, old, 1, create("/e", 1));
     let (new, _) = c.connect(2, Some(&session));
-    // Server 1 must not learn of the close through an early commit.
+    // Hang server 1's disk. Otherwise it could commit the close as soon as it has logged it, before the leader's COMMIT arrives.
     c.hang_disk(1);
     c.send_until(2, new, (1, Request::CloseSession), "3 says Commit(");
     let before = c.trace.len();

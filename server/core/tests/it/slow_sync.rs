@@ -1,4 +1,5 @@
-//! Tests synchronizations that take long: they are judged by their progress, and concurrent snapshots are limited.
+//! Tests slow synchronizations: they time out only if they stop making progress, and the number of concurrent snapshots is
+//! limited.
 
 use zk_core::LinkId;
 use zk_wire::Zxid;

@@ -14,7 +14,8 @@ const LOST: ClientEvent = ClientEvent::Closed("this server lost its leader");
 pub(crate) const MOVED: ClientEvent =
     ClientEvent::Closed("its session may have moved to another server during the leader change");
 
-/// Starts three members with `quorate.hold.timeMaxMs` set and server 3 as the leader, and connects a client to each.
+/// Starts three members with server 3 as the leader, and connects a client to each. Connections stay open without a leader even
+/// on an isolated server, as if `quorate.hold.timeMaxMs` were set.
 fn three() -> (Cluster, [ConnId; 3]) {
     let mut c = Cluster::new(THREE);
     c.hold.waits_if_isolated = true;
@@ -67,7 +68,7 @@ fn write_committed_across_a_leader_change_is_answered_from_the_history() {
     c.take(one);
     c.cut_off(2);
     let before = c.status(1).zxid_applied.as_u64();
-    // Without the leader's flush, the follower cannot commit early.
+    // Hang the leader's disk. A follower that knew the write to be on that disk could commit it without waiting for COMMIT.
     c.hang_disk(3);
     c.send_until(1, one, (2, create("/a", 0)), "1 says Ack");
     assert_eq!(c.status(1).zxid_applied.as_u64(), before);
@@ -224,7 +225,7 @@ fn connection_with_watches_awaiting_a_leader_is_closed_after_a_snap_sync() {
     assert_eq!(c.take(watches), [UNKNOWABLE]);
 }
 
-/// A leader without leadership transfers, such as an Apache server, does not report which sessions have moved.
+/// Also covers a leader that does not tell its followers when a session moves to another server, such as an Apache server.
 #[test]
 fn old_connection_of_a_moved_session_is_not_kept_open_on_leader_loss() {
     for is_notified in [true, false] {
@@ -285,7 +286,8 @@ fn client_that_reconnected_with_a_write_in_flight_stays_connected_across_the_ele
     assert_eq!(c.headers(second), [(1, 0)]);
 }
 
-/// The `createSession` reaches a quorum only after the leader's quorum check has become overdue.
+/// The `createSession` commits only after the leader has gone too long without confirming its quorum, so that leader cannot
+/// answer the requests that follow it.
 #[test]
 fn requests_pipelined_after_the_connect_request_wait_for_the_next_leader() {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
@@ -434,7 +436,7 @@ fn with_epochs_of(zxids: u32) -> Cluster {
     c
 }
 
-/// The same acknowledgement commits the `createSession` and exhausts the epoch.
+/// The `createSession` has the epoch's last zxid, so its commit also makes the leader start a new epoch.
 #[test]
 fn request_pipelined_after_connect_survives_a_rollover_caused_by_create_session() {
     let mut c = with_epochs_of(2);

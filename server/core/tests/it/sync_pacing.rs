@@ -1,4 +1,5 @@
-//! Tests that writes slow down for a learner that repeats its synchronization, and only for a bounded time.
+//! Tests that the leader throttles client writes so that a learner's repeated synchronization can finish, and that the throttling
+//! is limited in time.
 
 use zk_core::{ConnId, LinkId};
 use zk_wire::Zxid;

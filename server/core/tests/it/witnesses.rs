@@ -34,7 +34,7 @@ fn emptied_voter_that_had_promised_a_later_epoch_does_not_revive_the_old_leader(
     c.wipe(1);
     c.run_until(|c| c.status(2).state == ServerState::Looking);
 
-    // The old votes send server 2 back to the old leader, and its answer sends server 1 there too.
+    // The delayed votes make server 2 follow the old leader again. Server 2 then reports that leader to server 1.
     delayed.into_iter().for_each(|vote| c.deliver(vote));
     c.start(1);
     c.resume(3, |waiting| {

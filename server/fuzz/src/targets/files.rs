@@ -52,7 +52,8 @@ pub(crate) const SNAPSHOT_FILE: Target = Target {
 
 fn txn(data: &[u8]) {
     if let Ok(txn) = Txn::decode(Bytes::copy_from_slice(data)) {
-        // A `closeSession` body of twelve bytes is always decoded as a digest, so a list of two empty paths cannot round-trip.
+        // A `closeSession` with two empty paths cannot round-trip: its body has twelve bytes, which the decoder takes for a
+        // digest.
         if let (TxnBody::CloseSession { paths: Some(paths) }, None) = (&txn.body, &txn.digest)
             && paths.len() == 2
             && paths.iter().all(String::is_empty)

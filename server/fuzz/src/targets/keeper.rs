@@ -12,7 +12,7 @@ use super::FIELD_LEN_MAX;
 use super::client::{self, streams};
 use crate::Target;
 
-/// Fuzzes the request frames of a connection that has read the feature flags.
+/// Fuzzes the decoding of request frames in ClickHouse Keeper's dialect, which a client selects by reading the feature flags.
 pub(crate) const REQUEST: Target = Target {
     name: "keeper-request",
     run: request,
@@ -38,7 +38,7 @@ fn request(data: &[u8]) {
     }
 }
 
-/// Checks that the leader executes the same parts that the client's server expects results for.
+/// Checks that the leader decodes a forwarded write to the same operations as the server that received it from the client.
 fn check_forwarding(batch: &Batch<KeeperWrite>, body: Bytes) {
     let (op, body) = batch.forwarded(body);
     let parts = match Request::decode(op, body.clone(), body.len()) {
@@ -75,7 +75,7 @@ pub(crate) fn create_tree() -> Request {
     Request::KeeperWrite(Batch::Multi(parts.into()))
 }
 
-/// Returns each operation alone, and all of them as a multiRead and a multi.
+/// Returns a sample request for each of Keeper's operations, and multiRead and multi requests that combine them.
 pub(crate) fn requests() -> Vec<Request> {
     let kinds = [
         ReadKind::Exists,

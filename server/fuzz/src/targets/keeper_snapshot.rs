@@ -10,7 +10,7 @@ use zk_wire::snapshot::{BodyParser, Progress};
 
 use crate::Target;
 
-/// Fuzzes the import with the input as the compressed file, and as the content of a frame with a valid checksum.
+/// Fuzzes the import of a Keeper snapshot twice: with the input as the whole file, and wrapped in a valid zstd frame.
 pub(crate) const KEEPER_SNAPSHOT: Target = Target {
     name: "keeper-snapshot",
     run: |data| {

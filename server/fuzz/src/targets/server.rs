@@ -22,7 +22,7 @@ pub(crate) const SERVER: Target = Target {
     seeds,
 };
 
-/// Fuzzes a server with Keeper's extensions through a connection that has read the feature flags.
+/// Fuzzes a server with the frames of a connection that has selected ClickHouse Keeper's dialect by reading the feature flags.
 pub(crate) const KEEPER_SERVER: Target = Target {
     name: "keeper-server",
     run: keeper_server,
@@ -154,7 +154,8 @@ fn serve(
     }
 }
 
-/// Returns each of Keeper's requests after the creation of a small tree, and all requests of both dialects in a row.
+/// Returns seeds that create a small tree and then send one Keeper request each, and a seed with all Keeper and ZooKeeper
+/// requests.
 fn keeper_seeds() -> Vec<Vec<u8>> {
     let encode = |request: &Request| request.encode_with_header(Xid(2));
     let tree = encode(&keeper::create_tree());

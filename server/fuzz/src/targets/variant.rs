@@ -10,7 +10,7 @@ use zk_wire::frame::take_frame;
 use super::{FIELD_LEN_MAX, joined, pieces};
 use crate::Target;
 
-/// Fuzzes the detection of the variant, whose result must not depend on how the bytes arrive.
+/// Fuzzes the detection of ClickHouse's variants of the connect request. The result must not depend on how the bytes are split.
 pub(crate) const HANDSHAKE: Target = Target {
     name: "variant-handshake",
     run: handshake,
@@ -22,7 +22,7 @@ pub(crate) const HANDSHAKE: Target = Target {
     },
 };
 
-/// Fuzzes the block decoder with the input as it is, and with a valid checksum in front of the first block.
+/// Fuzzes the decoder of ClickHouse's compressed blocks, with the raw input and with a valid checksum on its first block.
 pub(crate) const BLOCKS: Target = Target {
     name: "variant-blocks",
     run: |data| {
@@ -46,7 +46,7 @@ pub(crate) const BLOCKS: Target = Target {
     },
 };
 
-/// Echoes requests with 64-bit xids through the xid map and the reply encoder, which must restore them.
+/// Fuzzes 64-bit xids: each request's xid is mapped to 32 bits, and the encoded reply must carry the original xid again.
 pub(crate) const REPLIES: Target = Target {
     name: "variant-replies",
     run: echo,
@@ -74,7 +74,7 @@ fn handshake(data: &[u8]) {
     }
 }
 
-/// Returns the plain data of the blocks before the first invalid one.
+/// Decompresses the blocks of `stream` up to the first invalid one, and returns their data.
 fn decode_blocks(mut stream: &[u8]) -> BytesMut {
     let mut plain = BytesMut::new();
     while let Ok(Some(header)) = BlockHeader::peek(stream, FIELD_LEN_MAX) {

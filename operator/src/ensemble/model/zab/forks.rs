@@ -27,7 +27,7 @@ impl Server {
         registry.flat_map(|found| &found.registry.removed)
     }
 
-    /// Whether all voters in the config of `other` were removed from the ensemble by a removal that only this server knows of.
+    /// Whether every voter in the config of `other` belongs to a removed site, according to removal records that `other` lacks.
     fn has_removed(&self, other: &Self) -> bool {
         let is_news = |removal: &&Tombstone| other.tombstones().all(|known| known != *removal);
         let is_removed =

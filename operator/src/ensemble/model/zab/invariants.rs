@@ -83,8 +83,8 @@ impl Zab {
         }
     }
 
-    /// Records a forced recovery from `id`, which gives up the transactions that this server lacks. It is a violation
-    /// if a quorum still has its data.
+    /// Records a forced recovery from `id`, which gives up the transactions that this server lacks. Reports a violation if the
+    /// recovery was needless, because a quorum of the voters still has data.
     pub(crate) fn note_recovery(&mut self, id: u8) {
         if self.voters_with_data().len() >= self.config().quorum() && !self.is_forced {
             self.journal.fail(format!(

@@ -46,7 +46,7 @@ impl Server {
 }
 
 impl Zab {
-    /// Whether the server `id` would queue a proposal of its leader.
+    /// Whether the server `id` logs proposals late: it has a slow disk, or it has a slow link and is not the leader.
     pub(super) fn is_slow(&self, id: u8) -> bool {
         match self.slow.get(&id) {
             Some(Slowness::Link) => self.leader_of(id) != Some(id),
@@ -69,8 +69,8 @@ impl Zab {
         self.has_quorum(&self.servers[&leader].disk.config, &servers)
     }
 
-    /// Discards the queued proposals of servers without a leader. Logs those of servers that are fast again or that a quorum
-    /// needs.
+    /// Updates the queues of proposals that slow servers have not logged. A server without a leader discards its queue. A server
+    /// that is fast again, or that the quorum needs, logs its queue.
     pub(super) fn settle_queues(&mut self) {
         let queueing = self.servers.iter().filter(|(_, s)| !s.queue.is_empty());
         for id in Vec::from_iter(queueing.map(|(id, _)| *id)) {
@@ -110,7 +110,7 @@ impl Zab {
         !self.voters_behind(BEHIND_S).is_empty()
     }
 
-    /// Whether writes would continue at once under `config`, if the servers `lost` stopped.
+    /// Whether `config` has a quorum of connected servers that do not lag, not counting the servers `lost`.
     pub(crate) fn has_prompt_quorum(&self, config: &Membership, lost: &BTreeSet<u8>) -> bool {
         let prompt = self.servers.iter().filter(|(key, server)| {
             server.leader.is_some() && server.lag_s() < BEHIND_S && !lost.contains(key)

@@ -29,8 +29,8 @@ impl Zab {
             if !self.admit(id) {
                 continue;
             }
-            // Try an election before following a leader. This is the worst case: a server may reach its peers before the
-            // leader.
+            // Try an election before looking for an existing leader. This order is the worst case: a real server may hear from
+            // its leaderless peers before it hears from the leader.
             if self.leader_of(id).is_none() {
                 self.elect(id);
             }
@@ -53,8 +53,8 @@ impl Zab {
         self.note_returns();
     }
 
-    /// Lets a server without a leader adopt the newest config of its peers. A newer config from another side of a fork
-    /// restarts the server first, which fences it even if it is serving.
+    /// Lets a server without a leader adopt the newest config of its peers. If that config is from another branch of a forked
+    /// history, the server restarts first, so even a serving server leaves its leader and adopts it.
     fn learn_config(&mut self, id: u8) {
         let own = &self.servers[&id].disk.config;
         let is_news = |config: &Membership| {

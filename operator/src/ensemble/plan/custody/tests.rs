@@ -1,4 +1,5 @@
-//! Tests the plan and the conditions for servers that stay out of service to protect data.
+//! Tests the plan and the conditions for servers that are kept out of the ensemble, such as by a history conflict or a duplicate
+//! id. The operator must not destroy data that only such a server has.
 
 use quorate_admin::status::BlockerPage;
 use quorate_admin::{History, Role, Zxid};

@@ -51,7 +51,8 @@ struct World {
     /// The old pods by server id. The value is true while the pod is terminating.
     old: BTreeMap<u8, bool>,
     new: BTreeMap<u8, NewServer>,
-    /// The ids whose old server has stale data, because a new server has voted under that id and has not released it.
+    /// The server ids whose old (Apache) server has stale data, because its replacement has voted under the same id and has not
+    /// given the vote back.
     outdated: BTreeSet<u8>,
     leader: u8,
     is_finished: bool,

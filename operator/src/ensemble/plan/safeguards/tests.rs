@@ -1,4 +1,5 @@
-//! Tests what the objects and conditions become after a bad change, an upgrade or a deletion.
+//! Tests that a bad spec change, an upgrade or a deleted object does not take down the ensemble, and how the conditions report
+//! each.
 
 use std::collections::BTreeMap;
 
@@ -442,7 +443,7 @@ fn disruption_safe_is_false_while_a_second_voter_could_get_an_untried_template()
     type Change = fn(Observed) -> Observed;
     let cases: [(bool, Change, &str); 5] = [
         (false, |o| o.missing(5), "NewSpecUntried"),
-        // The StatefulSet reverts to the last working template as soon as the trial pod exists.
+        // Once one pod has been created to try the new template, the StatefulSet reverts to the last working template.
         (false, |o| o.starting(5, 2), "OneVoterMayLeave"),
         (true, |o| o.starting(5, 2), "NewSpecUntried"),
         (true, |o| o, "OneVoterMayLeave"),

@@ -56,7 +56,8 @@ fn reloadable_setting_is_awaited_on_every_server_without_a_restart() {
         ConditionStatus::False
     );
     assert_eq!(plan.operation.unwrap().kind, "ChangingSettings");
-    // The operator stops waiting for each server that reports the new settings, until the ensemble has converged again.
+    // Once the voters report the new settings, the operator waits for the observers. Once those do too, the ensemble has
+    // converged.
     let wanted = settings_revision(&ensemble);
     for id in [1, 2, 3] {
         settings_of(&mut observed, id)
@@ -177,8 +178,8 @@ fn refused_settings_are_reported_and_block_restarts_of_healthy_servers() {
             error: "zoo.cfg:9: maxCnxns=x: not a whole number".to_owned(),
         });
     };
-    // A server's rejection of an earlier settings revision blocks nothing. But disruptions are unsafe, because that server
-    // could not restart until the new file arrives.
+    // A server's rejection of an earlier settings revision does not block the change. But `DisruptionSafe` is false, because that
+    // server could not start again from the rejected file that it still has.
     refuses(&mut observed, "another");
     let plan = whole(&ensemble, &observed, now());
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Tests when a stop is blocked, and for how long a start may lack a quorum.
+//! Tests when the planner refuses to stop an ensemble's servers, and how long a starting ensemble may be without a quorum.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crd::Operation;

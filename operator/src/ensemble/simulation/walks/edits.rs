@@ -19,7 +19,8 @@ pub(super) const ALL: &[Action] = &[
 const ZONES: [&str; 3] = ["a", "b", "c"];
 
 pub(super) fn scale_voters(walk: &mut Walk) {
-    // Do not scale during a migration: a recreated `ZkEnsemble` could mistake the new count for the number of old servers.
+    // Do not scale during a migration. If the `ZkEnsemble` were then recreated, the operator could mistake the new replica count
+    // for the number of old servers.
     if !walk.is_migrating() {
         let replicas = walk.pick([1, 1, 3, 3, 5, 5, 7]);
         walk.edit(&json!({"voters": {"replicas": replicas}}));

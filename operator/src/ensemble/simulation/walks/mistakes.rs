@@ -222,7 +222,7 @@ fn toggle_pause(walk: &mut Walk) {
     walk.edit(&json!({"updates": {"paused": paused}}));
 }
 
-/// Sets a quota that is just below, at or just above the usage.
+/// Sets the namespace's resource quota for pods and storage to just below, at or just above the current usage.
 fn set_quota(walk: &mut Walk) {
     let usage = walk.world.cluster().usage();
     let limits = usage.map(|used| (used + walk.world.dice.below(3)).saturating_sub(1));

@@ -70,7 +70,7 @@ fn identify_volumes(cluster: &mut Cluster, zab: &mut Zab) {
 }
 
 /// Repairs servers that exit because their unannotated volume belongs to an earlier ensemble. Deletes the volume if it has no
-/// unique data, and otherwise continues with the ensemble id on that volume.
+/// unique data, and otherwise sets `status.ensembleId` to the id on that volume.
 fn resolve_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     for (name, pod) in cluster.pods.clone() {
         if !matches!(&pod.container, Container::Exited(why) if why.contains("belongs to ensemble"))
@@ -111,7 +111,8 @@ fn clear_way_for_backup(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Removes the clone annotation if the status advises it and no voter has data, so that the ensemble starts empty.
+/// Removes the annotation that asks to clone another ensemble's volumes, if the status advises that and no voter has data. The
+/// ensemble then starts empty.
 fn give_up_clone(cluster: &mut Cluster, zab: &mut Zab) {
     let message = text(cluster.condition("Degraded"), "/message");
     if message.contains("to start empty") && zab.voters_with_data().is_empty() {
@@ -152,7 +153,8 @@ fn is_survivor_deleted(cluster: &mut Cluster, zab: &mut Zab) -> bool {
         .iter()
         .max_by_key(|id| zab.servers[id].disk.history());
     let claim = survivor.and_then(|id| cluster.store.object(CLAIMS, &cluster.claim_of(*id)));
-    // A pod with a broken image must be recreated in order to start, which would complete the deletion of its claim.
+    // A pod with a broken image can start only if it is recreated. If its claim is terminating, deleting the pod destroys its
+    // data.
     let is_stuck = |id: &u8| {
         let claim = cluster.store.object(CLAIMS, &cluster.claim_of(*id));
         let is_broken = |pod: &Pod| cluster.broken_images.contains(&pod.image);

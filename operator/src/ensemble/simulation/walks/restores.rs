@@ -26,7 +26,8 @@ pub(super) struct Backup {
 }
 
 impl Walk {
-    /// Returns the last backup of the namespace. If none exists, returns `None` and takes one for the next call.
+    /// Removes and returns the stored backup of the namespace. If there is none, makes a backup for the next call and returns
+    /// `None`.
     fn take_backup(&mut self) -> Option<Backup> {
         let backup = self.backup.take();
         if backup.is_none() {

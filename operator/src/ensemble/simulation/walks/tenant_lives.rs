@@ -137,7 +137,7 @@ impl Life {
         self.running = self.secret("password");
     }
 
-    /// Restarts the application with the current password before it would miss more than three rotations.
+    /// Restarts the application with the current password, unless its password is among the last three that were published.
     fn restart_if_due(&mut self) {
         if !self
             .published

@@ -201,8 +201,8 @@ fn remove_finalizer(walk: &mut Walk) {
 }
 
 impl Walk {
-    /// Runs a tenant's reconcile until `pause`. If it ends with a server's reply, checks the conditions against the actual
-    /// tree.
+    /// Runs a tenant's reconcile until `pause`. If the reconcile finishes and has had a final reply from a server, checks that
+    /// the tenant's conditions match the servers' data.
     pub(super) fn observe_tenant(&mut self, namespace: &str, name: &str, pause: Pause) {
         let before = self.world.zab().tenants.final_replies;
         let has_ended = self.world.advance_tenant(namespace, name, pause);

@@ -45,7 +45,7 @@ fn create(path: &str, kind: CreateKind, parent_cversion: i32) -> TxnBody {
     })
 }
 
-/// Paths of deletions, all of which were open to everyone.
+/// Returns the paths of the deleted nodes in `changes` that had the open ACL (`world:anyone` with all permissions).
 fn deleted(changes: &[Change]) -> Vec<&str> {
     let open = Some(Arc::from([Acl::world(31)]));
     let path = |change| {

@@ -1,4 +1,4 @@
-//! Tests the accounts of memory and snapshot size under random writes.
+//! Tests that the running totals of memory use and snapshot size stay correct under random writes.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};

@@ -270,7 +270,7 @@ fn measure(tree: &Subtree) -> (u32, usize) {
     (height + 1, bytes + size_of::<Subtree>())
 }
 
-/// The number of the key that is inserted at `step` of `count`, in several hostile orders.
+/// Returns the number of the key to insert at `step` of `count`. `order` selects one of several worst-case insertion orders.
 fn position(order: u64, step: u64, count: u64, dice: &mut Generator) -> u64 {
     let alternate = |even, odd| if step.is_multiple_of(2) { even } else { odd };
     match order {
@@ -278,7 +278,7 @@ fn position(order: u64, step: u64, count: u64, dice: &mut Generator) -> u64 {
         1 => count - step,
         2 => alternate(step, 2 * count - step),
         3 => alternate(count + step, count - step),
-        // Ascending runs, in descending order.
+        // Runs of ten ascending keys, with each run below the previous one.
         4 => count - step / 10 * 10 + step % 10,
         _ => dice.below(count),
     }
@@ -286,7 +286,7 @@ fn position(order: u64, step: u64, count: u64, dice: &mut Generator) -> u64 {
 
 #[test]
 fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
-    // A step of 7 still reaches each key order and each size.
+    // Every seventh seed is enough to cover each insertion order and each key size.
     let step = std::env::var_os("QUORATE_EXHAUSTIVE").map_or(7, |_| 1);
     for seed in (0..72).step_by(step) {
         let mut dice = Generator::new(seed);
@@ -295,7 +295,7 @@ fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
         let (mut map, mut model) = (PagedMap::default(), Model::new());
         for step in 0..count {
             let n = position(seed % 6, step, count, &mut dice);
-            // Keys of a group differ only at their end, which makes separators long.
+            // The keys of a group differ only in their last bytes, which forces long separator keys in the B+ tree's inner pages.
             let len = [len_max, len_max, dice.below(len_max)][usize::try_from(seed / 24).unwrap()];
             let padding = "x".repeat(usize::try_from(len).unwrap());
             let key = format!("/{:06}{padding}{n:06}", n / group).into_bytes();

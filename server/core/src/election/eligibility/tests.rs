@@ -165,7 +165,7 @@ fn answers_are_conclusive_from_a_quorum_of_witnesses_or_all_voters_or_with_a_new
 
 #[test]
 fn voter_that_lost_data_begins_an_epoch_after_a_witness_in_every_quorum_or_after_all_witnesses() {
-    // B is a voter with a complete history that has begun the epoch, and L is a voter that has lost data.
+    // One letter per voter: B has a complete history and has begun the new epoch, L has lost data, and a dot is any other voter.
     for (letters, expected) in [
         ("BBL", true),
         ("B.L", false),

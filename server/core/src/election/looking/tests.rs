@@ -233,7 +233,7 @@ fn with_joining_voter() -> Fixture {
     b
 }
 
-/// Servers of all releases must agree on the rounds in which such a voter is electable.
+/// The choice of even rounds is part of the protocol: servers of all releases must agree on it.
 #[test]
 fn voter_added_by_an_uncommitted_reconfig_is_electable_only_in_even_rounds() {
     let joining = vote(4, 9, 2);

@@ -304,7 +304,8 @@ fn failed_multi_is_rolled_back_and_consumes_no_sequence_numbers() {
             }
         })
         .collect();
-    // The sequence numbers start at 0, because `/zookeeper` was not created by a transaction.
+    // The sequence numbers start at 0: the root's existing child `/zookeeper` is built in, and did not advance the root's
+    // counter.
     assert_eq!(paths, ["/q0000000000", "/q0000000001"]);
     let steps = vec![
         MultiOp::Create {

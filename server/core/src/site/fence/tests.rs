@@ -9,8 +9,8 @@ const PENDING: &str = "final=a registry=r id=9 voters=9 config=1000500000000 epo
 const RECOVERED: &str =
     "final=a registry=r id=1 voters=1 config=1000500000000 epoch=65542 forced=65542";
 
-/// Returns the decision of the site server `own` after it has received the status of `others` in each of two rounds.
-/// A server that serves starts unfenced. The word `unsigned` marks a status without a signature.
+/// Returns whether the server described by `own` may serve, or why not, after it has received the statuses `others` twice. If
+/// `own` says that it serves, it starts without a fence. The word `unsigned` marks a status without a signature.
 fn outcome(own: &str, others: &[&str]) -> &'static str {
     let own = standing(own);
     let mut fence = Fence::new(Some(ROUND_MS), own.has_yielded, Mono::from_ms(0));

@@ -21,9 +21,9 @@ pub(crate) struct Disk {
     pub(super) initialize: bool,
     pub(super) committed: Zxid,
     timeline: Timeline,
-    /// The part of the old history that the last snapshot from a leader kept.
+    /// The part of the old history that was archived when a leader's snapshot last replaced this disk's data.
     pub(crate) set_aside: Option<SetAside>,
-    /// Whether the data was marked as outvoted and has not been replaced by a snapshot yet.
+    /// Whether the data is marked as corrupt because its digest differs from a quorum's. A leader's snapshot clears the flag.
     pub(crate) distrusted: bool,
 }
 
@@ -39,8 +39,8 @@ impl Disk {
         self
     }
 
-    /// Returns this disk with the log of `later`, as if Apache or an earlier release had appended to
-    /// the log without updating the timeline.
+    /// Returns this disk with the log of `later`, as if Apache or an earlier release had appended to the log without updating the
+    /// timeline (the identity and the forks of the history).
     pub(crate) fn with_log_of(self, later: Self) -> Self {
         Self {
             log: later.log,
@@ -58,7 +58,8 @@ impl Disk {
         }
     }
 
-    /// Returns this disk as Apache or an earlier release would leave it: without a recorded commit point and without a timeline.
+    /// Returns this disk as Apache or an earlier release would leave it: without a record of the last committed zxid, and without
+    /// a timeline (the identity and the forks of its history).
     pub(crate) fn unmarked(self) -> Self {
         Self {
             committed: Zxid::ZERO,

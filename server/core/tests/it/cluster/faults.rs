@@ -44,7 +44,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// Whether a packet that `from` sends is lost on a stalled link.
+    /// Whether a packet that `from` sends on `link` is dropped by the fault `deaf` or `loses_touches`.
     pub(super) fn is_lost(&mut self, from: Sid, link: LinkId, packet: &Packet) -> bool {
         if self
             .other_end(from, link)

@@ -1,4 +1,5 @@
-//! Keeper's writes are announced only while every voter supports them, and never reach a leader that does not.
+//! Tests that servers advertise ClickHouse Keeper's write operations in their feature flags only while every voter supports them,
+//! and never forward such a write to a leader that does not.
 
 use zk_core::status::KeeperWrites;
 use zk_core::{Input, LinkId, PeerEvent};
@@ -14,7 +15,7 @@ use crate::helpers::THREE;
 use crate::scripted::process;
 
 const ALL: [u8; 2] = [0xff, 0xf6];
-/// The feature flags without those of Keeper's writes (2, 3, 4, 6 and 9).
+/// The bitmap of Keeper's feature flags, with the flags of the write operations (2, 3, 4, 6 and 9) cleared.
 const READS: [u8; 2] = [0xc5, 0xb6];
 
 const WITHDRAWN: ClientEvent = ClientEvent::Closed(
@@ -198,8 +199,8 @@ fn new_leader_without_extensions_receives_no_keeper_write() {
     let mut c = ensemble(THREE, defaults);
     let (mut writer, mut other) = (Client::clickhouse(&mut c, 1), reader(&mut c, 1));
     c.kill(2);
-    // Make the leader's last packet seal its epoch, which confirms that no session has moved. Otherwise no connection
-    // could resume under a restarted server.
+    // Replace the leader's last packet by `EpochSealed`, which confirms that no session has moved to another server. Without that
+    // proof, no connection could stay open when a restarted server becomes the leader.
     c.run_until(|c| matches!(c.next(), Some((1, Input::LeaderPacket { .. }))));
     if let (to, Input::LeaderPacket { link, .. }) = c.withhold_next() {
         let packet = Packet::Sessions(SessionPacket::EpochSealed);

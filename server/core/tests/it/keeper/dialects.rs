@@ -1,4 +1,5 @@
-//! The choice of a connection's dialect. Every connection that does not begin like ClickHouse gets Apache's replies.
+//! Tests the choice of a connection's protocol dialect: a connection gets ClickHouse Keeper's dialect only if its first request
+//! is that of a ClickHouse client, and Apache ZooKeeper's otherwise.
 
 use bytes::Bytes;
 use zk_wire::Xid;
@@ -7,7 +8,7 @@ use super::client::Client;
 use super::{FOLLOWER, Fixture, LEADER, defaults, notation};
 use crate::cluster::{ClientEvent, Cluster};
 
-/// The replies to [`MULTI_READ`] after their xid and zxid.
+/// Apache's reply to [`MULTI_READ`] in hex, without its xid and zxid. `KEEPER_PARTS` is Keeper's reply.
 const APACHE_PARTS: &str = "00000000 ffffffff 00 ffffff9b ffffff9b ffffffff 01 ffffffff";
 const KEEPER_PARTS: &str = "00000000 00000004 00 ffffff9b ffffffff 01 ffffffff";
 const MULTI_READ: &str = "multiRead: getData /missing watch";
@@ -40,7 +41,7 @@ fn check(c: &mut Cluster, client: &mut Client, frame: Bytes, expected: &str) {
     assert_eq!(received, expected.replace(' ', ""), "{frame:?}");
 }
 
-/// Checks that the connections which `open` returns know none of the extensions.
+/// Checks that the server rejects Keeper's extra operations, as Apache does, on the connections that `open` returns.
 fn check_apache(configure: fn(&mut Cluster), open: fn(&mut Cluster, i64) -> Client) {
     let cases = [
         ("check /a", UNIMPLEMENTED),

@@ -1,4 +1,5 @@
-//! Limits and refusals. ClickHouse must get `BadArguments` and keep its connection, and a refused multi names a part.
+//! Tests Keeper's requests against the server's limits. At a limit, ClickHouse must get `BadArguments` and keep its connection.
+//! The reply to a refused multi must mark one of its operations as failed.
 
 use zk_core::status::Oversized;
 use zk_core::{ClientFrame, Input, PeerEvent};
@@ -144,7 +145,7 @@ fn remove_recursive_fails_with_not_empty_if_its_deletes_exceed_the_txn_size_limi
         |c| c.limits.txn_bytes = TXN_BYTES,
         |f| {
             let mut replies = Vec::new();
-            // One name grows byte by byte, so the largest accepted transaction is among these.
+            // Lengthen one znode name byte by byte, so that the transaction crosses the size limit at some step.
             for len in 930..980 {
                 let (first, second) = ("x".repeat(900), "x".repeat(len));
                 f.ask(&format!("multi: createIfNotExists /p; create /p/{first}"));
@@ -221,7 +222,7 @@ fn a_read_over_the_limit_of_watches_is_refused_and_sets_none() {
 
 #[test]
 fn keeper_read_over_the_reply_size_limit_fails_entirely_with_bad_arguments() {
-    // With the larger size, the request counts as a large read, which runs outside the core's lock.
+    // The two sizes cover both read paths: a small read runs under the server's state lock, and a large read outside it.
     for bytes in [10_000, 300_000] {
         Fixture::each(
             |c| c.limits.replies_bytes = bytes * 3 / 2,

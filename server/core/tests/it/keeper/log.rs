@@ -83,7 +83,7 @@ fn a_server_without_the_extensions_replays_the_log() {
     assert_eq!(difference(&tree, &f.tree()), "/zookeeper/config()");
 }
 
-/// Describes an audited write as the server's audit log decodes it, in Apache's dialect.
+/// Formats the audit event of a write as text. Like the server's audit log, it decodes only Apache ZooKeeper's opcodes.
 fn describe_audit(event: &PeerEvent) -> Option<String> {
     let PeerEvent::Audited(entry) = event else {
         return None;

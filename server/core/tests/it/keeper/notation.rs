@@ -27,7 +27,8 @@ pub(super) const ANY_STAT: Stat = Stat {
     pzxid: -1,
 };
 
-/// Parses a request in the text notation. The result is only used for encoding, so Apache's operations get Keeper's types too.
+/// Parses a request in the text notation. Most standard operations also become `KeeperRead` or `KeeperWrite`, which is harmless
+/// because the result is only encoded.
 pub(super) fn request(text: &str) -> Request {
     if let Some(parts) = text.strip_prefix("multi:") {
         let parts = parts.split_terminator(';').map(Operation::parse);
@@ -86,14 +87,14 @@ impl<'a> Operation<'a> {
         T::try_from(value).ok().unwrap()
     }
 
-    /// Returns the text of `data=`, or as many bytes as `bytes=` says.
+    /// Returns the operation's data: the text of its `data=` option, or N filler bytes for `bytes=N`.
     fn data(&self) -> Option<Bytes> {
         let filler = self.option("bytes").map(|n| "x".repeat(n.parse().unwrap()));
         let text = self.option("data").map(str::to_owned);
         text.or(filler).map(Bytes::from)
     }
 
-    /// Returns the permissions of `acl=` for everyone; `acl=empty` is an invalid ACL.
+    /// Returns a `world:anyone` ACL with the permissions of the `acl=` option. `acl=empty` gives an empty list, which is invalid.
     fn acl(&self) -> Vec<Acl> {
         let letters = self.option("acl").unwrap_or("cdrwa");
         if letters == "empty" {

@@ -1,4 +1,4 @@
-//! The result of each read, alone and as a part of a multiRead.
+//! Tests the result of each read operation of ClickHouse Keeper, alone and as a part of a multiRead.
 
 use zk_core::Input;
 use zk_wire::{Acl, Id, Sid};

@@ -1,4 +1,5 @@
-//! Tests the early end of sessions that ClickHouse has replaced, with the extensions on and off.
+//! Tests that a ClickHouse server's old session ends before its timeout once that server has opened a new session, with Keeper's
+//! extensions on and off.
 
 use zk_core::Input;
 use zk_wire::Sid;
@@ -10,7 +11,7 @@ use crate::helpers::{THREE, has};
 
 const NODE: &str = "/clickhouse/sessions/zookeeper/1";
 
-/// Runs `test` with a lock holder on a follower. `open` connects it.
+/// Runs `test` with a client that `open` has connected to a follower, and that owns the ephemeral node `/lock`.
 fn with_holder(open: fn(&mut Cluster, i64) -> Client, test: fn(&mut Cluster, Client)) {
     for has_extensions in [false, true] {
         let mut c = ensemble(THREE, |c| c.keeper.retain(|_| has_extensions));
@@ -30,7 +31,7 @@ fn stop_follower(c: &mut Cluster) {
     c.kill(FOLLOWER);
 }
 
-/// Opens a session as the same ClickHouse server does, and returns whether the lock exists soon afterwards.
+/// Opens a second session that identifies as the lock holder's ClickHouse server. Returns whether `/lock` exists 500 ms later.
 fn is_locked_after_new_session(c: &mut Cluster) -> bool {
     Client::clickhouse(c, 2).ask(c, &format!("setData {NODE} data="));
     c.run(500);

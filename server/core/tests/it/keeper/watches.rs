@@ -1,4 +1,4 @@
-//! The watches that Keeper's reads set, and those that its writes fire.
+//! Tests which watches ClickHouse Keeper's read operations set, and which watches its write operations fire.
 
 use zk_core::Input;
 

@@ -1,4 +1,4 @@
-//! The result of each write and check, and its effect on the tree.
+//! Tests the result of each write and check operation of ClickHouse Keeper, and its effect on the tree.
 
 use zk_wire::Stat;
 use zk_wire::client::Request;

@@ -36,7 +36,7 @@ fn number(word: &str) -> i64 {
 }
 
 impl Player {
-    /// Reads the first command of a scenario.
+    /// Creates the cluster from a scenario's first command, `voters N` or `voters N observers M`.
     pub(super) fn new(words: &[&str]) -> Self {
         let (voters, observers) = match words {
             ["voters", voters] => (number(voters), 0),
@@ -158,7 +158,7 @@ impl Player {
             "backup" => self.backup = Some(c.disk(sid).restored(1_000_000)),
             "restore" => c.put_disk(sid, self.backup.clone().expect("a backup")),
             "accept-loss" => c.deliver((Sid(sid), Input::AcceptLoss)),
-            // The version has epoch 1 plus the recovery gap of 0x10000.
+            // The epoch in this version is 1 plus 0x10000, the number of epochs that a forced recovery skips.
             "force" => c.set_file(&format!(
                 "server.{sid}=host{sid}:2888:3888\nversion=1000100000000"
             )),

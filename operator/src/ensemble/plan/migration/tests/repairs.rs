@@ -83,7 +83,8 @@ fn voters_are_restarted_until_the_updated_ones_can_elect_a_leader() {
         restarted(ALL, |o| looking(mute(o, &[2, 3]), 1).outdated(&[2, 3])),
         Some(3)
     );
-    // The last outdated voter is restarted too: the updated voters may need it to elect a leader, and no quorum is at risk.
+    // The last outdated voter is restarted too: the updated voters may need it to elect a leader, and they have no quorum to
+    // lose.
     assert_eq!(
         restarted(ALL, |o| looking(looking(mute(o, &[3]), 1), 2)
             .outdated(&[3])),

@@ -17,7 +17,8 @@ const ALL: &[u8] = &[1, 2, 3];
 
 type Change = fn(Observed) -> Observed;
 
-/// Returns a migration of three voters, led by server 2, in which the votes `ids` have moved and the planner has run once.
+/// Returns a migration of three voters, led by server 2, in which new servers have replaced the old voters `ids`. The planner has
+/// run once.
 pub(super) fn moved(ids: &[u8], stage: MigrationStage) -> World {
     let mut world = World::new(3, 2);
     for id in ids {
@@ -158,7 +159,7 @@ fn degraded_is_set_only_for_a_blocked_migration_or_a_crashing_or_overdue_server(
         (&[], Follow, without_old_set, "AsExpected"),
         (&[], Switch, without_old_set, "MigrationBlocked"),
         (&[3], Switch, without_old_set, "MigrationBlocked"),
-        // Once all votes have moved, the old StatefulSet is needed only for a rollback.
+        // Once new servers have replaced all old voters, the old StatefulSet is needed only for a rollback.
         (ALL, Switch, without_old_set, "AsExpected"),
         (ALL, Follow, without_old_set, "MigrationBlocked"),
         (&[], Follow, |o| o.crashing(1), "VoterCrashing"),

@@ -27,7 +27,7 @@ fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
     world.reconcile(1).unwrap().recovery.unwrap().refused
 }
 
-/// Partitions the second site from the others, and promotes it by force. `abandon` is the request's `abandon=` argument.
+/// Partitions the second site from the others, and promotes it by force. `abandon` names the servers that the request gives up.
 fn promote_apart(world: &mut Harness, abandon: &str) {
     world.zab().isolate(1);
     world.sites[1].spec().role = Voter;

@@ -166,7 +166,7 @@ fn non_voter_restarts_without_the_lease_but_not_while_it_is_being_made_a_voter()
     world.run_until(1, ACQUIRE);
     let plan = world.look(1);
     check_said(&plan, "waiting until this site's previous step is complete");
-    // The first reconcile releases the lease, and the second writes the template for the restart.
+    // The first reconcile releases the lease that the sites share, and the second writes the new pod template.
     world.reconcile(1);
     world.reconcile(1);
     assert!(matches!(

@@ -3,11 +3,11 @@
 //!
 //! The invariants:
 //!
-//! - No voter is restarted, and no vote moves, while another voter is away by an operator's step.
-//! - No operator plans a voluntary step without a quorum.
+//! - No voter is restarted, and no server gains or loses its vote, while another voter is down because an operator stopped it.
+//! - Without a quorum, no operator plans a disruption other than a repair.
 //! - There is no second ensemble. Unless a promotion was forced, there is one leader and no committed write is lost.
-//! - No vote moves while an Apache voter is static.
-//! - Once faults stop, all sites converge to their specs with one leader and a free lease.
+//! - No server gains or loses its vote while an Apache voter has dynamic reconfiguration disabled.
+//! - Once faults stop, all sites converge to their specs with one leader, and no site holds the lease that they share.
 
 use std::collections::BTreeSet;
 
@@ -36,9 +36,10 @@ const DYNAMIC: Kind = Kind::Apache {
 /// The kind of events that a random run injects in addition to the common faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
-    /// Sites change their advertised hosts.
+    /// Sites change the host names that their servers advertise.
     Hosts,
-    /// The ensemble starts on Apache servers, some without dynamic reconfiguration. The first site changes their role.
+    /// The ensemble starts on Apache servers, some without dynamic reconfiguration. The first site's spec makes them voters or
+    /// observers, or removes them.
     Apache,
     /// Sites are lost, and then recreated or removed.
     Losses,
@@ -197,7 +198,8 @@ fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
     match theme {
         Theme::Hosts if world.dice.percent(30) => {
             let site = &mut world.sites[index];
-            // Change hosts only after the site has joined. Before that, it could mistake its own servers for another site's.
+            // Change host names only after the site has joined. Before that, the site could mistake its own servers under their
+            // old names for another site's.
             if site.ensemble().formation.complete {
                 site.template += 1;
                 site.spec().host = Some(format!("{index}-{}-{{id}}.example", site.template));
@@ -244,7 +246,7 @@ fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
     }
 }
 
-/// Cuts the second site off and asks for its promotion, abandoning all servers elsewhere.
+/// Partitions the second site from the others, and requests its forced promotion, which gives up the servers of all other sites.
 fn promote(world: &mut Harness) {
     world.zab().isolate(1);
     let ensemble = world.sites[1].ensemble();
@@ -290,7 +292,8 @@ fn resolve_fork(world: &mut Harness, roles: &mut [SiteRole]) {
     }
 }
 
-/// Ends all faults, gives the first site three votes so that all others can give up theirs, and checks the end state.
+/// Ends all faults, and checks the state in which the sites converge. The first site gets three voters, so that the other sites
+/// can become non-voting if their specs say so.
 fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     heal(world);
     for id in APACHE_IDS.into_iter().filter(|_| theme == Theme::Apache) {

@@ -19,7 +19,7 @@ use crate::fixtures::defaults;
 /// The ids of the Apache servers.
 pub(super) const APACHE_IDS: [u8; 3] = [101, 102, 103];
 
-/// The site index of the Apache servers, by which a test can partition them from the real sites.
+/// A pseudo site index for the Apache servers, so that a test can partition them like a site.
 pub(super) const MACHINES: usize = 9;
 
 /// The failpoint name of the call that acquires the lease that the sites share.
