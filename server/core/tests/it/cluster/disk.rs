@@ -23,7 +23,7 @@ pub(crate) struct Disk {
     timeline: Timeline,
     /// The part of the old history that was archived when a leader's snapshot last replaced this disk's data.
     pub(crate) set_aside: Option<SetAside>,
-    /// Whether the data is marked as corrupt because its digest differs from a quorum's. A leader's snapshot clears the flag.
+    /// Whether the data must be replaced by a leader's snapshot: its digest differs from a quorum's, or its history was abandoned.
     pub(crate) distrusted: bool,
 }
 
