@@ -30,8 +30,8 @@ const CLEAN_SEEDS: u64 = 100;
 /// The command line of the run in which a bug's expected invariant must be the first to fail. The bug's own options are appended.
 const SHORT_RUN: &str = "run --seeds 20 --threads 1 --servers 3 --operation none --steps 6000";
 
-/// Returns the option that turns Keeper's extensions on for the bugs that need them, and off for all others. A change
-/// to the Keeper workload then cannot alter the seeds that find the others.
+/// Returns `--keeper true` for a bug that needs Keeper's extensions, and `--keeper false` for any other. Changes to the
+/// Keeper workload then cannot affect which seeds detect the other bugs.
 fn keeper_option(name: &str) -> String {
     format!("--keeper {}", name.starts_with("keeper_"))
 }
@@ -112,7 +112,7 @@ fn check_expectations(workspace: &Workspace, rule: &Rule) -> Result<()> {
         cargo.args(["--test", "it", "-p", package, "--", "--exact", test]);
         let output = cargo.output().context("cannot run cargo")?;
         let [stdout, stderr] = [&output.stdout, &output.stderr].map(|b| String::from_utf8_lossy(b));
-        // Require the count, because cargo also succeeds if no test has this name.
+        // Look for "1 passed" in the output, because cargo also succeeds if no test has this name.
         let passed = stdout.contains("test result: ok. 1 passed");
         ensure!(passed, "the test {test} does not pass:\n{stderr}{stdout}");
     }

@@ -74,7 +74,7 @@ pub struct Counts {
     pub requests_resubmitted: u64,
     /// Number of requests that were queued during a leader change and released afterwards.
     pub requests_suspended: u64,
-    /// Number of suspended client connections that were closed instead of resumed.
+    /// Number of client connections that were kept open during a leader change, but then closed instead of resumed.
     pub suspended_closed: u64,
     /// Number of committed transactions.
     pub committed: u64,
@@ -94,13 +94,13 @@ pub struct Counts {
     pub losses_accepted: u64,
     /// Number of times that log appends waited for a checkpoint (a snapshot that frees disk space).
     pub checkpoints: u64,
-    /// Number of writes that were refused for lack of capacity.
+    /// Number of writes that were refused because the servers were short of disk space or memory.
     pub refusals: u64,
     /// Number of forced recoveries.
     pub forced_recoveries: u64,
-    /// Number of clients that had to stay connected during a degradation.
+    /// Number of clients that were required to stay connected, because the slowdowns injected in their run were mild enough.
     pub healthy_paths: u64,
-    /// Number of frames that clients have read from slow links.
+    /// Number of frames that clients have received over connections with limited bandwidth.
     pub slow_frames: u64,
     /// Number of times that a server stopped reading a client.
     pub flow_waits: u64,
@@ -200,7 +200,8 @@ pub(crate) struct Checks {
     pub may_fork: bool,
     /// Whether an administrator may change any disk at any time, so that no checker can predict what a server recovers.
     pub replaces_disks: bool,
-    /// Whether a server has recovered a history without its timeline, the record of lineage and leaders that identifies it.
+    /// Whether a server has recovered transactions without its timeline file, which records the ensemble and the leaders
+    /// that they came from.
     pub has_lost_timeline: bool,
     /// Servers that still have the data of an ensemble that a restore has replaced.
     pub left_over: BTreeSet<u8>,
@@ -252,7 +253,8 @@ impl Checks {
         }
     }
 
-    /// Checks a proposal that server `sid` appends to its log.
+    /// Checks that a proposal that server `sid` appends to its log has the same content and predecessor as on all other
+    /// servers, and passes it to the leadership transfer and local session checkers.
     pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> CheckResult {
         if self.may_fork {
             return Ok(());
@@ -328,7 +330,8 @@ impl Checks {
         self.history.check_digest(sid, zxid, digest)
     }
 
-    /// Checks a leader that enters the broadcast phase in `epoch`.
+    /// Checks that server `sid`, which enters the broadcast phase, is the only leader of `epoch`, has all earlier
+    /// commits, and has a quorum that stored the epoch.
     pub(crate) fn on_broadcast_start(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
         self.counts.elections += 1;
         if self.may_fork {
@@ -346,7 +349,7 @@ impl Checks {
         Ok(())
     }
 
-    /// Checks a leadership transfer from server `sid` to server `to`.
+    /// Checks that leader `sid` transfers its leadership only when its whole log is committed and is durable on server `to`.
     pub(crate) fn on_transfer(&mut self, sid: u8, to: u8, epoch: Epoch) -> CheckResult {
         self.counts.transfers += 1;
         if self.effects_only {
@@ -403,8 +406,8 @@ impl Checks {
         Ok(())
     }
 
-    /// Whether the empty-disk invariant applies to server `sid`. A server cannot detect that its disk was replaced by
-    /// one with other data.
+    /// Whether server `sid` has lost data, and so must obey the voting restrictions of `invariants/empty_disk.rs`. False
+    /// if its disk was replaced by one with other data, which a server cannot detect.
     pub(crate) fn is_no_witness(&self, sid: u8) -> bool {
         !self.effects_only
             && !self.replaces_disks
@@ -423,7 +426,8 @@ impl Checks {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
-        // The logged timeout may include a grace period, which only leases rely on.
+        // Prefer the timeout that the client was granted. The one in the log may include a grace period, which expiry
+        // need not wait for.
         let granted = self.local.granted_ms(session);
         let timeout = timeout.map(|ms| granted.unwrap_or(ms.saturating_sub(tick_ms / 2)));
         match timeout {

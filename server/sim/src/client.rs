@@ -51,7 +51,8 @@ const CONNECT_TIMEOUT_TICKS: u64 = 4;
 /// Maximum number of requests that a client has in flight.
 const PIPELINE_MAX: usize = 4;
 
-/// Maximum number of requests in flight for kazoo, whose timers depend on further requests to a silent server.
+/// Maximum number of requests in flight for a kazoo client. It is high because each request postpones kazoo's next ping,
+/// and so delays its detection of a silent server.
 const KAZOO_PIPELINE_MAX: usize = 16;
 
 #[derive(Debug)]
@@ -259,7 +260,7 @@ impl Client {
         }
         if let Some(connection) = self.connection.as_mut().filter(|c| c.deadlines().0 <= now) {
             match self.session.as_ref().is_some_and(|session| session.closing) {
-                // No request may follow a `closeSession`, but the timers keep running.
+                // No request may follow a `closeSession`, so skip the ping, but update the timers as if it had been sent.
                 true => connection.timers.on_send(true, now),
                 false => send(cx, connection, PING_XID, Request::Ping),
             }
@@ -508,7 +509,7 @@ impl Client {
         }
         let closes = pending.request == Request::CloseSession;
         let sync = matches!(pending.request, Request::Sync { .. });
-        // Closing a temporary or local session needs no transaction, so it does not count as a write.
+        // A session that only this server knows (read-only or local) is closed without a transaction, so that is not a write.
         let is_known_here_alone = self
             .session()
             .is_none_or(|id| cx.checks.local.may_be_local(id));
@@ -611,7 +612,7 @@ impl Client {
                 .watches
                 .event(self.id, event.kind, &event.path, zxid, oracle);
         }
-        // A ping reply may overtake the replies to earlier requests that the server has suspended.
+        // A ping reply may overtake the replies to earlier requests, which the server queues during a leader change.
         let at = if header.xid == PING_XID {
             connection.pending.iter().position(|p| p.xid == PING_XID)
         } else {

@@ -26,7 +26,7 @@ pub(crate) struct ClonedServer {
     pub id: u8,
 }
 
-/// The config of a forced recovery, whose only voter is `survivor`.
+/// The config that an administrator forces on an ensemble that has lost its quorum. Its only voter is `survivor`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ForcedConfig {
     pub survivor: u8,
@@ -94,21 +94,21 @@ pub(crate) struct Context {
     pub has_protocol_step: bool,
     /// Whether the run is still in its fault injection phase.
     pub faults_enabled: bool,
-    /// Whether servers crash at random file system calls during that phase.
+    /// Whether servers crash at random file system calls while faults are being injected.
     pub has_crash_points: bool,
     /// If true, all machines lose power right after the next write is acknowledged.
     pub blackout_armed: bool,
     /// The machine that currently runs with another server's id, if any.
     pub clone: Option<ClonedServer>,
     pub forced: Option<ForcedConfig>,
-    /// The config with which each server of a site has asked to restart.
+    /// In a multi-site run, the servers that have learned of a newer membership config and must be restarted with it.
     pub newer_configs: BTreeMap<u8, Membership>,
     /// The coverage recorded so far; `None` unless this run is part of a coverage-guided search.
     pub coverage: Option<Coverage>,
 }
 
 impl Context {
-    /// Whether a new connection from server `from` to the name of server `to` arrives there.
+    /// Whether server `from` can connect to server `to`: its DNS cache has the current address, and the network path is open.
     pub(crate) fn can_dial(&self, from: u8, to: u8) -> bool {
         let stale_until = self.stale_names.get(&(from, to));
         stale_until.is_none_or(|until| *until <= self.q.now())
@@ -136,14 +136,15 @@ impl Context {
             .is_some_and(|sid| *sid <= self.params.all_servers())
     }
 
-    /// Whether a disaster may have spliced two histories. On a server without a timeline, only the digests tell two
-    /// histories with the same zxids apart.
+    /// Whether a log may mix transactions of two forked histories with the same zxids. That can happen after a tolerated
+    /// data loss if a server lacks the timeline file, which identifies its history.
     pub(crate) fn may_mix_histories(&self) -> bool {
         (self.has_apache_member() || self.checks.has_lost_timeline)
             && self.checks.ledger.is_excepted()
     }
 
-    /// Checks a recovery of server `sid`. A spliced log contradicts its digests, and is rightly reported as damaged.
+    /// Passes a recovery of server `sid` to the checkers. If its log may mix two forked histories, the digests do not
+    /// match, so a report of damage is accepted.
     pub(crate) fn on_recovered(&mut self, sid: u8, recovery: &Recovery) -> CheckResult {
         if self.checks.may_fork
             && self.may_mix_histories()

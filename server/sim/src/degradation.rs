@@ -108,7 +108,8 @@ impl World {
                 ),
             };
             let library = dice.pick(&Library::RESUMING).filter(|_| dice.percent(80));
-            // Always include a busy kazoo client, which depends most on its server.
+            // Always include a busy kazoo client: it does not time out by itself, so it relies on its server to close the
+            // connection.
             let library = if id == 4 {
                 Library::Kazoo
             } else {
@@ -204,7 +205,8 @@ impl World {
         self.note(|| format!("client {id}: healthy {is_healthy}, {plan:?}"));
     }
 
-    /// Injects the run's one failure. Unless it is permanent, all servers must serve again, and then their clients.
+    /// Injects the run's single failure. Unless the failure is permanent, checks that all servers serve again and that
+    /// their clients get replies.
     fn survive_incident(&mut self, conditions: &Conditions, plans: &[ClientPlan]) -> CheckResult {
         let mut affected = self.inject_incident(conditions.incident);
         if affected.is_empty() {
@@ -243,7 +245,7 @@ impl World {
         })
     }
 
-    /// Returns the servers whose service the incident interrupts.
+    /// Injects the failure `incident`, and returns the servers whose service it interrupts.
     fn inject_incident(&mut self, incident: Incident) -> Vec<u8> {
         let (sids, leader) = (self.sids(), self.leader().unwrap_or(1));
         let learners: Vec<u8> = sids.iter().copied().filter(|sid| *sid != leader).collect();

@@ -106,7 +106,8 @@ impl World {
         self.cx.checks.ledger.on_damage(&copies, None);
     }
 
-    /// Records the losses that the damage to the disk of server `sid` permits.
+    /// Works out which acknowledged writes may legitimately be lost now that the disk of server `sid` is damaged, and
+    /// tells the checkers.
     pub(crate) fn assess_damage(&mut self, sid: u8, detection: Detection) {
         let (durability, voters) = (&self.cx.checks.durability, self.cx.voters());
         let end_of = |sids: &[u8]| sids.iter().map(|sid| durability.end(*sid)).max();
@@ -175,7 +176,8 @@ impl World {
             if self.cx.checks.counts.writes > writes + 10 {
                 self.writers.clear();
             }
-            // Apache members cannot tell two histories apart, and report no loss of data.
+            // Do not require agreement after a tolerated data loss if a server mimics Apache, which cannot detect a
+            // forked history.
             if self.cx.q.now() >= end
                 && self.cx.has_apache_member()
                 && self.cx.checks.ledger.is_excepted()

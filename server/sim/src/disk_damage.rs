@@ -21,11 +21,13 @@ const FIRST_CHECKSUM: Range<usize> = 16..24;
 /// The extent to which a server can detect damage to its files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Detection {
-    /// The server must notice any loss.
+    /// The server must detect every transaction that the damage has destroyed.
     Complete,
-    /// `quorate.mark`, which records the durable zxid, may have lost its newest update, as in a power loss.
+    /// The server may miss the loss of its newest transactions, because `quorate.mark`, which records the durable zxid,
+    /// may have lost its last update too.
     UpToSyncedMark,
-    /// The history and the files that record its end were rolled back together, as in an old copy of the whole directory.
+    /// The server cannot detect the damage, because its history and the files that record the history's end were rolled
+    /// back together.
     Impossible,
 }
 
@@ -56,7 +58,7 @@ impl Damage {
         }
     }
 
-    /// Draws damage to `disk`. `old` is an earlier copy of that disk.
+    /// Returns a randomly damaged copy of `disk`. `old` is an earlier copy, to which files may be rolled back.
     pub(crate) fn draw(dice: &mut Dice, disk: &MemFs, old: &MemFs) -> Self {
         let fs = disk.copy();
         match dice.below(20) {
@@ -172,7 +174,7 @@ fn damage_file(dice: &mut Dice, fs: &MemFs, old: &Files) -> Option<String> {
             let is_same_file = |old: &&Vec<u8>| {
                 !name.contains("/log.") || old.get(FIRST_CHECKSUM) == bytes.get(FIRST_CHECKSUM)
             };
-            // Snapshots never change.
+            // Roll the file back to its old version. Snapshots are skipped, because they never change after they are written.
             fs.put(
                 name,
                 old.get(&path)

@@ -83,7 +83,8 @@ impl World {
             true => voters != [sid],
             false => others.count() * 2 > voters.len(),
         };
-        // Damage a disk only once between two recoveries, because `Detection` describes a single draw of damage.
+        // Damage a disk only once between two recoveries, because `Detection` predicts what a server notices for a single
+        // fault only.
         let is_pending = cx.checks.damage.has_unread_damage(sid);
         let is_due = cx.faults_enabled && cx.q.now() >= self.no_faults_until;
         is_due && is_tolerated && !is_pending && cx.checks.counts.elections > 0

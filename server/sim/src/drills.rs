@@ -86,7 +86,8 @@ impl World {
             return self.next_step(POLL_US, DrillStep::Next);
         };
         self.cx.checks.counts.drills += 1;
-        // A small disk backlog would overflow after a pause, so it is used only with gray failures.
+        // A run with a small disk backlog limit has only gray failure drills, because the backlog would overflow after a
+        // process pause.
         if self.has_small_backlog() || self.scenario_dice.percent(20) {
             return self.gray_drill(leader);
         }
@@ -202,7 +203,8 @@ impl World {
         {
             return self.stop(left);
         }
-        // While DNS caches are stale, the leader may have to keep its role. The outage then begins only when it steps down.
+        // While DNS caches are stale, the transfer may have to wait. The outage is then timed from the leader's
+        // step-down, not from this request.
         let now = self.cx.q.now();
         if !self.has_stale_names() {
             self.cx.checks.failover.on_server_lost(sid, now);

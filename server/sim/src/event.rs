@@ -48,13 +48,13 @@ pub(crate) enum Event {
         stream: StreamId,
         from: Host,
     },
-    /// The task of a client's socket runs.
+    /// Server `sid` runs the task that reads and writes the socket of the client connection `stream`.
     SocketReady {
         sid: u8,
         incarnation: u64,
         stream: StreamId,
     },
-    /// The slow links are due to transmit.
+    /// Does nothing but advance the clock to the next time at which the slow client links transmit.
     LinkStep,
     /// A server's timer fires.
     Tick { sid: u8, incarnation: u64 },
@@ -161,7 +161,8 @@ pub(crate) enum DrillStep {
     Next,
     /// Restarts the listed servers one after another.
     Restart(Vec<u8>),
-    /// Stops the first listed server (the former leader) once it may leave safely, then restarts the others.
+    /// Continues a rolling restart: stops the first listed server (the former leader) once the quorum no longer needs it,
+    /// then restarts the others.
     Leave(Vec<u8>),
     /// Pauses random servers briefly, again and again, until the given time.
     Starve { until: Us },

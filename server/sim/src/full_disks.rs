@@ -12,7 +12,7 @@ use crate::invariants::CheckResult;
 use crate::world::World;
 
 impl World {
-    /// Mounts equal volumes on all servers.
+    /// Gives all servers volumes of the same random size, and in some runs schedules other programs to fill them.
     pub(crate) fn mount_volumes(&mut self) {
         let storage = &self.cx.params.storage;
         let factor = if storage.config.snap_retain == usize::MAX {
@@ -58,8 +58,8 @@ impl World {
         Ok(())
     }
 
-    /// Does what only an administrator can: removes other programs' files and set-aside files, and enlarges the volumes
-    /// of a server whose log was full or is never purged.
+    /// Frees disk space as an administrator would: removes other programs' files and the old data that servers have moved
+    /// to subdirectories, and enlarges the volumes of a server whose log was full or is never purged.
     fn relieve_volumes(&self) {
         let storage = &self.cx.params.storage;
         for server in self.servers.values() {

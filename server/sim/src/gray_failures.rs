@@ -43,7 +43,7 @@ impl World {
         port
     }
 
-    /// Whether the disk backlog of a drill is limited, so that a hung disk soon stops the proposals of a leader.
+    /// Whether this run limits the bytes that may be queued for a disk, so that a leader with a hung disk soon stops proposing.
     pub(crate) fn has_small_backlog(&self) -> bool {
         self.cx.params.disk_backlog_bytes < u64::MAX
     }

@@ -5,7 +5,8 @@ use std::fmt;
 use zk_wire::client::keeper::{Batch, Part};
 use zk_wire::client::{OpCode, Request};
 
-/// The operations that Keeper's dialect adds. `check` counts, because ZooKeeper allows it only inside a multi.
+/// The operations that ClickHouse Keeper adds to ZooKeeper's protocol. They include a standalone `check`, which ZooKeeper
+/// allows only inside a multi.
 const OPERATIONS: [OpCode; 9] = [
     OpCode::Check,
     OpCode::FilteredList,
@@ -21,9 +22,9 @@ const OPERATIONS: [OpCode; 9] = [
 /// Counts the replies in Keeper's dialect that a run has checked.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeeperCounts {
-    /// For each of the opcodes 13 and 500 to 507, the number of operations that were sent alone.
+    /// For each opcode in `OPERATIONS`, the number of operations that were sent outside of a multi or multiRead.
     pub alone: [u64; OPERATIONS.len()],
-    /// For each of those opcodes, the number of operations that were part of a multi or multiRead.
+    /// For each opcode in `OPERATIONS`, the number of operations that were part of a multi or multiRead.
     pub in_multis: [u64; OPERATIONS.len()],
     /// Number of multiReads that were answered.
     pub multi_reads: u64,
@@ -31,7 +32,7 @@ pub struct KeeperCounts {
     pub multi_read_watches: u64,
     /// Number of multiReads that were refused because of their size.
     pub multi_reads_refused: u64,
-    /// Number of writes that were sent before the epoch in which they were committed.
+    /// Number of writes that survived a leader change: they were sent in one epoch and committed in a later one.
     pub writes_across_epochs: u64,
     /// Number of connections whose feature flags included Keeper's writes.
     pub connections_with_writes: u64,

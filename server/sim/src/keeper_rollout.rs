@@ -11,17 +11,17 @@ const ENABLED_PERCENT: u64 = 80;
 /// The way in which `quorate.keeperExtensions` is set across the ensemble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rollout {
-    /// On for no server. The run has no Keeper clients.
+    /// No server has Keeper's extensions, and the run has no Keeper clients.
     Off,
-    /// On for all servers.
+    /// All servers have Keeper's extensions.
     Complete,
-    /// On for a fixed subset of the servers.
+    /// A fixed subset of the servers has Keeper's extensions.
     Partial,
-    /// Drawn again at each restart, as in a rolling upgrade and its rollback.
+    /// Each restart of a server randomly turns Keeper's extensions on or off, as in a rolling upgrade and its rollback.
     Changing,
 }
 
-/// The current setting of each server.
+/// Records for each server whether Keeper's extensions are currently enabled.
 #[derive(Debug)]
 pub(crate) struct KeeperSwitches {
     rollout: Rollout,
@@ -34,7 +34,7 @@ impl KeeperSwitches {
         Self { rollout, enabled }
     }
 
-    /// Draws the setting with which server `sid` starts. A server that mimics Apache never has the extensions.
+    /// Decides whether server `sid` starts with Keeper's extensions. A server that mimics Apache never has them.
     pub(crate) fn draw(&mut self, dice: &mut Dice, sid: u8, is_like_apache: bool) {
         let enabled = match (self.rollout, self.enabled.get(&sid)) {
             (Rollout::Off, _) => false,

@@ -23,10 +23,10 @@ use crate::vote_move::{Barrier, VoteMove};
 use crate::workload::Workload;
 use crate::world::World;
 
-/// The id of the simulated client that submits the migration's barrier write.
+/// The id of the simulated client that submits the barrier: a write that proves that the new machine has caught up.
 const BARRIER_CLIENT: u8 = 90;
 
-/// Timeout after which the barrier write is retried.
+/// Timeout after which the barrier (the write that proves that the new machine has caught up) is retried.
 const BARRIER_TIMEOUT_US: Us = 1_000_000;
 
 const POLL_US: Us = 10_000;
@@ -49,7 +49,7 @@ impl World {
         self.cx.params.servers + id
     }
 
-    /// Starts a vote move by stopping the voter with a random id.
+    /// Stops a random voter, as the first step of moving its server id and vote to another machine.
     fn start_vote_move(&mut self) {
         let ids: Vec<u8> = (1..=self.cx.params.servers).collect();
         // Move a vote only if all voters have intact data. Otherwise the remaining ones might be unable to elect a leader.
@@ -62,7 +62,8 @@ impl World {
         let Some(id) = self.operation_dice.pick(&ids) else {
             return;
         };
-        // If the vote is already on the new machine, the non-voter slot holds the stopped old machine.
+        // While the old machine is the voter, the new one runs under a non-voter id. If that id is not running, the vote
+        // has already moved.
         let was_moved = !self.sids().contains(&self.non_voter(id));
         // Abort 20% of the moves, which leaves the vote where it was.
         let goes_back = was_moved != self.operation_dice.percent(20);
@@ -85,7 +86,8 @@ impl World {
         });
     }
 
-    /// Submits or polls the barrier write. Returns true once the write is durable and the vote can move.
+    /// Submits or polls the barrier, a write that proves that the new machine has caught up. Returns true once the write
+    /// is durable there, so that either machine may start as the voter.
     fn poll_barrier(&mut self, vacancy: VoteMove) -> bool {
         let (sid, now) = (self.non_voter(vacancy.id), self.cx.q.now());
         let client = self.clients.get(&BARRIER_CLIENT);
@@ -122,7 +124,7 @@ impl World {
                 let until = now + BARRIER_TIMEOUT_US;
                 Some(Barrier { incarnation, until })
             }
-            // The operator repeats a refused request.
+            // Retry at the next poll, as the Kubernetes operator does with a refused request.
             Err(_) => None,
         };
         self.vote_move = Some(VoteMove { barrier, ..vacancy });
@@ -148,7 +150,7 @@ impl World {
         }
     }
 
-    /// Completes a vote move by starting the old or the new machine as voter `id`.
+    /// Completes or rolls back the migration of voter `id`, by starting the new or the old machine under that id.
     fn finish_vote_move(
         &mut self,
         VoteMove {

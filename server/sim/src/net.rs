@@ -22,13 +22,14 @@ use crate::link_faults::LinkFaults;
 use crate::queue::{Queue, Us};
 use bottleneck::{Bottleneck, FlowId};
 
-/// The longest time for which one connection occupies a link with limited bandwidth.
+/// The length of a round-robin time slot: how long one connection may send on a bandwidth-limited link before the next
+/// gets a turn.
 pub(crate) const SLOT_US: Us = 25_000;
 
 /// The size of a socket's send buffer, scaled down like the bandwidths.
 const SOCKET_BUFFER_BYTES: usize = 8 * 1024;
 
-/// The degradation of a directed link.
+/// The extra delay and the bandwidth limit of a directed link.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Shape {
     pub delay_us: Us,
@@ -68,7 +69,7 @@ impl Stream {
 pub(crate) struct Net {
     delay_us: (Us, Us),
     pub faults: LinkFaults,
-    /// Whether election messages keep their order, as on a connection that is never replaced.
+    /// Whether election messages are delivered in the order in which they were sent, as on a single TCP connection.
     pub orders_votes: bool,
     election_last_at: BTreeMap<(u8, u8), Us>,
     next: u64,
@@ -315,7 +316,8 @@ impl Net {
         }
     }
 
-    /// Sends the next piece that waits for `link`, or marks the link as idle.
+    /// Sends one time slot's worth of the bytes queued for the bandwidth-limited `link`, or marks the link as idle if
+    /// there are none.
     pub(crate) fn send_slot(&mut self, q: &mut Queue<Event>, dice: &mut Dice, link: (Host, Host)) {
         let rate = self.shape_at(link, q.now()).bytes_per_s.unwrap_or(u64::MAX);
         let len_max = usize::try_from(rate / (1_000_000 / SLOT_US)).unwrap_or(usize::MAX);

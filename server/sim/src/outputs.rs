@@ -276,7 +276,8 @@ impl Process {
         if cx.checks.is_no_witness(sid) {
             self.contacts.check_packet(sid, packet)?;
         }
-        // Check only regular ping replies. Probe replies and lease renewals carry no transaction zxid.
+        // Check only regular ping replies. `PingReply` packets also serve leader probes and lease renewals, but then have
+        // no positive zxid.
         if let (Packet::PingReply { touched, zxid }, Some(stream)) = (packet, stream)
             && zxid.to_wire() > 0
             && matches!(
@@ -381,7 +382,8 @@ impl Process {
         cx.net.close(&mut cx.q, &mut cx.dice, stream, end);
     }
 
-    /// Tells the trace and the checks that the core has output a frame.
+    /// Traces a frame that the core sends to a client, records the session of a connect response, and triggers an armed
+    /// blackout if the frame acknowledges a write.
     fn note_frame(&mut self, cx: &mut Context, sid: u8, conn: ConnId, frame: &ReplyFrame) {
         let (len, frame) = (frame.size(), frame.head());
         trace(cx, "reply", sid, head(frame), || {
@@ -410,8 +412,8 @@ impl Process {
             cx.checks
                 .local
                 .on_connect_response(response.session, timeout_ms);
-            // Backdate the touch: a connect response can wait for a lease, and so be sent up to a fifth of the timeout
-            // after the session was touched.
+            // Backdate the session's last activity: the server may delay a connect response by up to a fifth of the
+            // timeout, while it waits for the leader to confirm the session.
             let touched_ms = cx.clock_ms(sid).saturating_sub(timeout_ms / 5);
             cx.checks.expiry.touch(sid, response.session, touched_ms);
         }
@@ -482,7 +484,8 @@ impl Process {
                     "server {sid} finds digest {found:#x} at {zxid}, its leader {expected:#x}"
                 ),
             }),
-            // A site that was restored beside a live one has only the backup's data, which it may discard.
+            // In a multi-site run, a server may have been restored from a backup while another site kept serving. It has
+            // only the backup's data, so it may discard that history.
             PeerEvent::ForeignHistory if cx.params.operation == Operation::Sites => Ok(()),
             PeerEvent::ForeignHistory if cx.checks.may_fork => cx
                 .checks
@@ -493,14 +496,16 @@ impl Process {
             {
                 Ok(())
             }
-            // A member that was restored by mistake can win stale votes, and is rightly refused.
+            // A member whose disk was replaced by mistake may be elected although it lacks committed transactions.
+            // Refusing to follow it is correct.
             PeerEvent::Blocked(Blocker::Conflict { leader, .. })
                 if u8::try_from(leader.0)
                     .is_ok_and(|leader| cx.checks.replaced_disks.contains(&leader)) =>
             {
                 Ok(())
             }
-            // Either side of the split may be the one whose history an injected fault has affected.
+            // Conflicting histories are legitimate if an injected fault has affected any of the other servers involved.
+            // The next arm checks this server.
             PeerEvent::Blocked(Blocker::SplitHistory { others, .. })
                 if (others.iter().filter_map(|other| u8::try_from(other.0).ok()))
                     .any(|other| cx.checks.may_need_person(other)) =>
@@ -512,7 +517,8 @@ impl Process {
                     format!("server {sid} says {text}")
                 })
             }
-            // The rejected server reports the duplicate id too, and that report is the one checked.
+            // The leader has rejected a server with a duplicate id. That server reports `DuplicateId` itself, which is
+            // checked below.
             PeerEvent::DuplicateRefused { .. } => Ok(()),
             PeerEvent::DuplicateId { .. } | PeerEvent::Blocked(Blocker::Duplicate { .. })
                 if cx.server_id(sid) != sid =>

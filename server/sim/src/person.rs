@@ -72,7 +72,8 @@ impl World {
                 Some(Blocker::MissingWitness { incomplete, absent })
                     if incomplete.contains(&status.sid) && cx.checks.may_fork =>
                 {
-                    // Usually wait for the absent voters.
+                    // The chance in percent of accepting the loss now. It is low while voters are absent, because an
+                    // administrator usually waits for them.
                     if absent.is_empty() { 20 } else { 3 }
                 }
                 Some(_) | None => continue,

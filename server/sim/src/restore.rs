@@ -27,8 +27,9 @@ use crate::world::World;
 /// Delay before retrying a backup when no server is serving.
 const RETRY_US: u64 = 50_000;
 
-/// Amount by which wall clocks advance during a restore. A restored ensemble derives its first epoch from the clock,
-/// one per second, so this must be more seconds than an ensemble has elections.
+/// Amount by which wall clocks advance during a restore. A restored ensemble derives its first epoch from the clock, at
+/// one epoch per second. This duration in seconds must exceed the number of elections in a run, so that no epoch is
+/// reused.
 const RESTORE_DURATION_MS: i64 = 3_600_000;
 
 fn failed(detail: String) -> Violation {
@@ -91,8 +92,8 @@ impl World {
             .record(now, "restore", 0, &[], || format!("through {through}"));
         let (disk, txns) = self.restored_disk(&backup)?;
         let end = txns.last().map_or(through, |txn| txn.header.zxid);
-        // A server may not keep a disk that holds exactly the previous restore's state, since it could not tell the two
-        // restores apart.
+        // Some servers keep their old disk, but never one that holds exactly the state of an earlier restore of this
+        // backup: the server could not tell the two restores apart.
         let keeps_disk = |sid: &u8| self.cx.checks.durability.end(*sid) != end;
         let mut may_keep: Vec<u8> = self.sids().into_iter().filter(keeps_disk).collect();
 

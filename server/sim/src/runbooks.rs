@@ -35,10 +35,11 @@ const ELECTION_US: Us = 3_500_000;
 /// Time after which the servers have applied the last writes.
 const QUIET_US: Us = 300_000;
 
-/// The world, and what the administrator knows about it. A server's id is the number of its machine.
+/// A simulated administrator: the simulation to act on, and the state that the administrator tracks. Server ids equal
+/// machine numbers.
 struct Administrator<'a> {
     world: &'a mut World,
-    /// The list of members in the files of the servers.
+    /// The member list that the administrator has written to the servers' config files.
     members: BTreeSet<u8>,
     /// The acknowledged writes that each machine has had, and that the administrator has not deliberately discarded.
     held: BTreeMap<u8, BTreeSet<u32>>,
@@ -46,7 +47,7 @@ struct Administrator<'a> {
 
 impl World {
     pub(crate) fn run_runbooks(&mut self) -> CheckResult {
-        // The procedures fork histories, so the ledger's check that every leader has all acknowledged writes does not apply.
+        // Wiping and copying disks can lose writes, so turn off the check that every leader has all acknowledged writes.
         self.cx.checks.ledger.except(Exception::AcceptedLoss);
         self.cx.checks.replaces_disks = true;
         let members = (1..=self.cx.params.servers).collect();
@@ -68,7 +69,7 @@ impl World {
     }
 }
 
-/// Returns the static list of the voters `members`.
+/// Returns a static membership config in which all `members` are voters.
 fn list_of(members: &BTreeSet<u8>) -> Membership {
     let line = |sid: &u8| (Sid(i64::from(*sid)), server_spec(*sid, false));
     Membership {
@@ -141,7 +142,7 @@ impl Administrator<'_> {
         }
     }
 
-    /// Starts a server with the list `members`. Without any, it is standalone.
+    /// Starts server `sid` with `members` in its config file. If `members` is empty, the server runs standalone.
     fn start_with(&mut self, sid: u8, members: &BTreeSet<u8>) {
         self.start_with_list(sid, &list_of(members));
     }
@@ -165,7 +166,7 @@ impl Administrator<'_> {
         self.held.remove(&sid);
     }
 
-    /// Runs the simulation for `us`, with or without client activity.
+    /// Runs the simulation for `us` with a random client activity: no clients, clients that only connect, or clients that write.
     fn let_clients_in(&mut self, us: Us) -> CheckResult {
         let choices = [Activity::Absent, Activity::Connects, Activity::Writes];
         let activity = self.world.operation_dice.pick(&choices);

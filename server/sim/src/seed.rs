@@ -44,7 +44,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Whether the administrator of `runbooks.rs` drives the run.
+    /// Whether the simulated administrator of `runbooks.rs` drives the run, instead of random fault injection.
     pub(crate) fn has_administrator(self) -> bool {
         matches!(
             self,
@@ -105,7 +105,7 @@ const SCENARIOS_SALT: u64 = 0x7374_6f72_6965_1ad0;
 /// Seed salt for the random stream that decides on connection fault rates and client behavior.
 const LINK_FAULTS_SALT: u64 = 0x6c69_6e6b_7320_6c6f;
 
-/// Seed salt for the decision whether the servers have backup agents.
+/// Seed salt for the random stream that decides whether the servers are configured as if they were being backed up.
 const BACKUPS_SALT: u64 = 0x6261_636b_7570;
 
 /// Seed salt for the random stream of disk loss and corruption.
@@ -150,9 +150,11 @@ pub(crate) struct Parameters {
     pub resets_xids: bool,
     /// The zxid counter at which the leader starts a new epoch.
     pub roll_over_at: u32,
-    /// Maximum time for which client connections stay suspended while there is no leader. 0 disables suspension.
+    /// Maximum time for which a server without a leader keeps its client connections open and queues their requests
+    /// (suspends them). 0 disables suspension.
     pub suspend_max_ms: u64,
-    /// Whether connections stay suspended on a server that takes part in no leader change.
+    /// Whether a server without a leader keeps its clients waiting even if it is cut off from the election. If false, it
+    /// closes their connections early.
     pub waits_if_isolated: bool,
     /// Whether read-only mode is enabled on servers and accepted by clients.
     pub read_only: bool,
@@ -226,7 +228,7 @@ impl Parameters {
     /// runs have no reconfigurations.
     fn with_operation(self, config: &RunConfig) -> Self {
         if self.drills {
-            // A leader whose disk hangs steps down only when its backlog is full.
+            // Sometimes limit the disk backlog, because a leader whose disk hangs steps down only when that backlog is full.
             let is_limited = Dice::new(!config.seed ^ DRILLS_SALT).percent(20);
             let disk_backlog_bytes = if is_limited { 10_000 } else { u64::MAX };
             return Self {
@@ -247,7 +249,7 @@ impl Parameters {
             10..16 if is_free => Operation::Restore,
             16..24 if is_free => Operation::Mistakes,
             24..42 if is_free && config.keeper != Some(true) => Operation::Disasters,
-            // Like drills, these runs have time limits, so they are left out if the caller turns drills off.
+            // Degraded runs have time limits, as drills do, so they are left out if the caller turns drills off.
             42..54 if is_free && config.keeper != Some(true) && config.drills.is_none() => {
                 Operation::Degradation
             }
@@ -306,9 +308,9 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for administrator mistakes: static membership, no Apache-like servers, and a spare
-    /// machine for a clone. Epoch rollover and the disk backlog limit are off, because a clone or stale disk is
-    /// harmless only while the leader stays.
+    /// Adjusts the parameters for administrator mistakes: static membership, no Apache-like servers, and a spare machine
+    /// for a clone. Epoch rollover and the disk backlog limit are off because they can cause an election, and a clone or
+    /// stale disk is harmless only without one.
     fn for_mistakes(self) -> Self {
         Self {
             operation: Operation::Mistakes,
@@ -343,8 +345,8 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for finite disks: clients that create numbered znodes, no disk damage, and only leaders
-    /// that refuse writes beyond their capacity.
+    /// Adjusts the parameters for a run that fills the disks: clients create numbered znodes, and no disk is damaged. No
+    /// server mimics Apache, so every leader refuses writes that exceed its capacity.
     fn for_exhaustion(self, dice: &mut Dice) -> Self {
         Self {
             operation: Operation::Exhaustion,
@@ -360,7 +362,8 @@ impl Parameters {
         }
     }
 
-    /// Adjusts the parameters for sites: three voters and four servers that join, with the operator's storage settings.
+    /// Adjusts the parameters for a multi-site run (`sites.rs`): three voters, four servers that join later, and the
+    /// storage settings that the Kubernetes operator uses.
     fn for_sites(mut self) -> Self {
         let policy = &mut self.storage.policy;
         (policy.db_autocreate, policy.vote_after_data_loss) = (false, false);
@@ -401,7 +404,7 @@ impl Parameters {
         Self {
             operation: Operation::Degradation,
             tick_ms: 2_000,
-            // The limits of the official image, those of Apache's sample config, and generous ones.
+            // `initLimit` and `syncLimit` of the official ZooKeeper image, of Apache's sample config, and a generous pair.
             limits: dice.pick(&[(5, 2), (10, 5), (30, 10)]).unwrap_or((10, 5)),
             heartbeat_timeout_ms,
             like_apache: self.like_apache.clone(),

@@ -10,7 +10,7 @@ const OLD: &str = "quorate.migration.from.1=old1:1:2;3\nquorate.migration.from.2
 const NEW: &str = "quorate.migration.to.1=new1:4:5;6\nquorate.migration.to.2=new2:4:5;6\n\
                    quorate.migration.to.3=new3:4:5;6\n";
 
-/// The settings of server 2.
+/// Loads the settings of a server with `myid` 2 from a `zoo.cfg` in `dir` that ends with `lines`.
 fn load(dir: &Path, lines: &str) -> Result<Settings, ConfigError> {
     fs::write(dir.join("myid"), "2").unwrap();
     let path = dir.join("zoo.cfg");

@@ -33,9 +33,9 @@ use anyhow::{Context, Result, bail, ensure};
 #[derive(Debug, Default)]
 pub(super) struct Rule {
     pub(super) name: String,
-    /// The options of the seeds that must find the bug.
+    /// Extra command-line options for the simulator runs that must detect the bug.
     pub(super) options: String,
-    /// The invariant that must fail first, and the options of that run.
+    /// The invariant that must fail first in a short run with the bug, and the command-line options for that run.
     pub(super) invariant: Option<(String, String)>,
     /// The package and name of an integration test that must pass while the bug is on.
     pub(super) test: Option<(String, String)>,
@@ -47,7 +47,7 @@ pub(super) struct Rule {
 pub(super) struct Hunk {
     /// The file's path, relative to `server/`.
     pub(super) file: String,
-    /// Whether `added` is inserted without a switch.
+    /// Whether the lines in `added` are always active, instead of only while the bug is switched on.
     pub(super) always: bool,
     pub(super) before: String,
     pub(super) removed: String,

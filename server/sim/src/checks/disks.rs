@@ -84,7 +84,8 @@ impl Checks {
         self.left_over.remove(&sid);
     }
 
-    /// Checks the state that server `sid` has recovered, at its start or after a truncation.
+    /// Checks that the recovery of server `sid`, at its start or after a truncation, returns all durable transactions, or
+    /// else reports damage that a fault has really caused.
     pub(crate) fn on_recovered(&mut self, sid: u8, recovery: &Recovery) -> CheckResult {
         if self.replaces_disks {
             self.epochs.forget(sid);

@@ -20,7 +20,7 @@ use crate::slow_link::{Bandwidth, SlowLink};
 /// The pause before a new connection.
 const RECONNECT_US: Us = 300_000;
 
-/// The service level that an application must get in a run. Each level includes the earlier ones.
+/// The service level that a simulated client must get in a run. Each variant includes the guarantees of those above it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Guarantee {
     None,
@@ -189,7 +189,7 @@ impl Application {
         self.act_at = cx.q.now() + RECONNECT_US;
     }
 
-    /// Returns how the connection has ended, if it has.
+    /// Reads replies from the socket and writes requests to it. Returns a description of the cause if the connection has ended.
     fn use_socket(&mut self, cx: &mut Context) -> Result<Option<&'static str>, Violation> {
         let (now, behavior) = (cx.q.now(), self.plan.behavior);
         let Some(stream) = self.stream() else {
@@ -257,7 +257,7 @@ impl Application {
         }
     }
 
-    /// Returns false if the frame ends the session.
+    /// Handles a frame from the server. Returns false if it reports that the session has expired.
     fn on_frame(&mut self, frame: Bytes, now: Us) -> Result<bool, Violation> {
         let Some(c) = &mut self.connection else {
             return Ok(true);

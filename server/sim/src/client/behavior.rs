@@ -12,7 +12,8 @@ use crate::workload::create_persistent;
 /// The number of large znodes. Together they exceed the reply budget.
 const VALUES: usize = 64;
 
-/// The size of a large znode. Reading it counts as expensive, and the reply shares the value with the tree instead of copying it.
+/// The size of a large znode: big enough that the server treats a read as expensive, and that the reply shares the value
+/// with the tree instead of copying it.
 const VALUE_BYTES: usize = 80_000;
 
 /// The size of a znode whose value is copied into each reply.
@@ -31,21 +32,21 @@ const RECURSIVE: i32 = 1;
 pub(crate) enum Behavior {
     /// Creates the znodes that the other applications use.
     Setup,
-    /// Replaces all large values once, and causes a burst of notifications.
+    /// An application that overwrites all large znodes once, and triggers a burst of watch notifications.
     Owner,
-    /// Alternates between the read of a large value and a pipeline of small requests.
+    /// An application that alternates between reading a large znode and sending a pipeline of small requests.
     Light,
     /// Alternates between a large multiRead and a large write.
     Heavy,
-    /// Reads a znode for each event, like `CuratorCache`.
+    /// An application that reads a znode whenever it gets a watch event for it, like `CuratorCache`.
     Cache,
-    /// Requests all large values at once.
+    /// An application that requests all large znodes at once.
     Export,
-    /// Sends many reads and then large writes before it reads anything, like kazoo.
+    /// An application that sends many reads and then large writes before it reads any reply from its socket, like kazoo.
     Batch,
-    /// Requests copies of large values, and only pings from then on.
+    /// An application that requests large replies and never reads them. It only sends pings from then on.
     StalledReader,
-    /// Sends a part of a large write.
+    /// An application that sends the beginning of a large write request and never completes it.
     StalledUpload,
 }
 
@@ -94,7 +95,8 @@ impl Behavior {
     pub(crate) fn timeout_ms(self) -> i32 {
         match self {
             Self::Cache | Self::Export => 6_000,
-            // This client's pings queue behind its large requests, which stalled clients can delay for several eviction rounds.
+            // Use a long timeout: this client's pings queue behind its large requests, which may wait for memory until
+            // the server has evicted several stalled clients.
             Self::Heavy => 40_000,
             Self::Setup
             | Self::Owner

@@ -13,13 +13,15 @@
 
 use crate::queue::Us;
 
-/// A frame makes the Java client ping up to this much early, if it has sent nothing for as long.
+/// When the Java client receives a frame, it sends a ping that is due within this time at once, provided that it has sent
+/// nothing for at least this time.
 const JAVA_EARLY_US: Us = 1_000_000;
 
-/// A frame makes the Java client ping if it has sent nothing for this long.
+/// When the Java client receives a frame, it pings at once if it has sent nothing for this long.
 const JAVA_IDLE_MAX_US: Us = 10_000_000;
 
-/// kazoo's largest jitter, which leaves the least time for a ping reply. Scaled down for timeouts below 4 s.
+/// The largest random amount by which kazoo shortens its ping interval, and with it the time allowed for a ping reply.
+/// Scaled down for session timeouts below 4 s.
 const KAZOO_JITTER_US: Us = 400_000;
 
 /// ClickHouse's default `operation_timeout_ms`. Capped at the session timeout.
@@ -39,7 +41,7 @@ impl Library {
     /// The libraries that keep their session across a reconnect.
     pub(crate) const RESUMING: [Self; 4] = [Self::Java, Self::C, Self::Go, Self::Kazoo];
 
-    /// Whether silence alone makes the library report a disconnect before its session can expire.
+    /// Whether the library is sure to report a disconnect from a silent server before the session can expire.
     pub(crate) fn has_read_timeout(self) -> bool {
         matches!(self, Self::Java | Self::C | Self::Go)
     }

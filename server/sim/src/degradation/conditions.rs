@@ -15,7 +15,7 @@ const HEALTHY_US: Us = 25_000;
 /// Maximum time for which a restarted server is down.
 pub(super) const DOWN_MAX_US: Us = 2_000_000;
 
-/// Limits of a bulk write, which keep a run cheap.
+/// Upper limits on the number and total size of the writes in the bulk load, which keep a run fast.
 const BULK_COUNT_MAX: u64 = 2_500;
 const BULK_BYTES_MAX: u64 = 2_000_000;
 
@@ -49,7 +49,7 @@ pub(super) struct Conditions {
     pub incident: Incident,
 }
 
-/// The placement and the behavior of a client.
+/// The server that a client connects to, its session timeout and its workload.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ClientPlan {
     pub id: u8,
@@ -108,17 +108,19 @@ impl Conditions {
             if has_bulk {
                 drawn.bulk = Some(drawn.draw_bulk(dice, sync_us));
             }
-            // A learner's longest step: it receives the history, and then writes four files.
+            // The longest step of a learner's synchronization, which must fit in `initLimit`: it receives the history and
+            // writes four files.
             let join_us = drawn.catch_up_us() + 2 * drawn.round_trip_us() + 8 * drawn.flush_us;
             if drawn.ack_us() <= sync_us * 3 / 4 && join_us <= init_us {
                 return drawn;
             }
-            // Shrink the tree slowly. Drawing it again would leave almost only small ones.
+            // Retry with a slightly smaller tree. Drawing a new size instead would bias the runs towards small trees.
             tree_bytes -= tree_bytes / 50;
         }
     }
 
-    /// Draws bulk writes that fill up to 55% of a narrow link, or else keep hundreds of requests in flight.
+    /// Draws a background write load that uses up to 55% of the bandwidth or, if bandwidth is unlimited, keeps hundreds
+    /// of requests in flight.
     fn draw_bulk(&self, dice: &mut Dice, sync_us: Us) -> Bulk {
         let payload = match dice.percent(if self.bytes_per_s.is_some() { 90 } else { 20 }) {
             true => Payload::Value(dice.log_uniform(2_000, 60_000)),
@@ -178,7 +180,8 @@ impl Conditions {
         self.transfer_us(bulk_bytes + 3 * self.value_len_max())
     }
 
-    /// The time for which a packet waits behind a burst, and behind the writes that piled up during a synchronization.
+    /// The longest queueing delay of a packet on a link between servers: behind all writes in flight, and behind those
+    /// that piled up while a learner synchronized.
     fn backlog_us(&self) -> Us {
         let load_percent = 15
             + self.bulk.map_or(0, |bulk| {
@@ -197,9 +200,9 @@ impl Conditions {
         2 * self.ack_us()
     }
 
-    /// The time in which a server can prove that a session is alive. That takes one round trip to the leader, and
-    /// another unless the two are a quorum. An Apache server answers on the replication link, and the second round
-    /// trip is a write.
+    /// The time that `server` needs to confirm with the ensemble that a session is alive (a lease renewal). That takes
+    /// one round trip to the leader, and a second unless the two form a quorum. With Apache servers in the ensemble, the
+    /// first waits behind replication traffic, and the second takes as long as a write.
     fn renewal_us(&self, params: &Parameters, server: u8) -> Us {
         let is_observer = server > params.servers;
         let hops = 1

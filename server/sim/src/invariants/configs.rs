@@ -21,7 +21,8 @@ pub(crate) struct Configs {
     voters: BTreeMap<Zxid, BTreeSet<u8>>,
     active_versions: BTreeMap<u8, i64>,
     members: BTreeMap<i64, String>,
-    /// The versions for which a server has taken the addresses from a file without a version.
+    /// The config versions whose addresses may differ between servers, because a server took them from an unversioned
+    /// config file.
     readdressed: BTreeSet<i64>,
 }
 
@@ -69,12 +70,14 @@ impl Configs {
         self.active_versions.insert(sid, version);
     }
 
-    /// Records that a starting server found the config `version` only in its data, so that its file decides on addresses.
+    /// Records that a starting server found the config `version` in its data but not in its config file. It then takes
+    /// the members' addresses from that file, so they may differ between servers.
     pub(crate) fn readdressed(&mut self, version: i64) {
         self.readdressed.insert(version);
     }
 
-    /// Checks a config that server `sid` has just activated.
+    /// Checks that the config that server `sid` has just activated is committed, is newer than its previous one, and has
+    /// the same members as on other servers.
     pub(crate) fn activated(
         &mut self,
         sid: u8,

@@ -10,7 +10,8 @@ use zk_wire::{SessionId, Zxid};
 use super::{CheckResult, ensure};
 use crate::oracle::{CONTAINER, Oracle};
 
-/// Checks a newly committed transaction, whose predecessor is `before`, for an illegal container cleanup.
+/// Checks that a delete issued by the ensemble itself removes only an empty container that once had children. `before` is
+/// the zxid that precedes the committed `txn`.
 pub(crate) fn committed(txn: &Txn, before: Zxid, oracle: &Oracle) -> CheckResult {
     let TxnBody::Delete { path, .. } = &txn.body else {
         return Ok(());

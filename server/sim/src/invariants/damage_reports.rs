@@ -21,7 +21,8 @@ pub(crate) struct DamageReports {
     unread: BTreeSet<u8>,
     /// For each server with an unsynced change of `quorate.mark`, the end of its history at the last sync of that file.
     unsynced: BTreeMap<u8, Zxid>,
-    /// Like `unsynced`, for each server that may have lost the unsynced change and has not rewritten `quorate.mark` since.
+    /// For each server whose `quorate.mark` may have reverted to its last synced content, the end of its history at that
+    /// sync. The entry stays until the file is rewritten.
     lagging: BTreeMap<u8, Zxid>,
 }
 
@@ -40,7 +41,8 @@ impl DamageReports {
         self.unread.contains(&sid)
     }
 
-    /// Records that the zxid in `quorate.mark` of server `sid` is about to change, and may be as low as `end` on the disk.
+    /// Records an unsynced update of `quorate.mark` on server `sid`. Until the next sync, the zxid on disk may be as low
+    /// as `end`.
     pub(crate) fn on_mark_changed(&mut self, sid: u8, end: Zxid) {
         let synced = self.unsynced.entry(sid).or_insert(end);
         *synced = end.min(*synced);
@@ -69,13 +71,14 @@ impl DamageReports {
         self.lagging.contains_key(&sid)
     }
 
-    /// Records a recovery up to `end`. Returns whether it may have missed damage after that zxid.
+    /// Records that server `sid` has recovered its log up to `end`. Returns true if it may have lost later transactions
+    /// without noticing, because its `quorate.mark` was out of date.
     pub(crate) fn on_recovered(&mut self, sid: u8, end: Zxid) -> bool {
         let is_in_window = self.lagging.get(&sid).is_some_and(|synced| *synced <= end);
         self.unread.remove(&sid) && is_in_window
     }
 
-    /// Checks a recovery that reports a lost or damaged history.
+    /// Checks that a fault has really damaged the files of server `sid`, which reports a lost or damaged history.
     pub(crate) fn check_report(&self, sid: u8) -> CheckResult {
         ensure(self.damaged.contains(&sid), NAME, || {
             format!(

@@ -49,7 +49,8 @@ impl Contacts {
         }
     }
 
-    /// Starts a new election. The sender of the message that ended the previous role already counts as heard from.
+    /// Resets the set of voters heard from, because a new election starts. Only the sender of the most recent message
+    /// stays in it.
     pub(crate) fn on_role_lost(&mut self) {
         for (sid, is_present) in &mut self.is_present {
             *is_present = *sid == self.last_sender;
@@ -66,7 +67,8 @@ impl Contacts {
         has_waited && !self.knows_of_data && !self.must_abstain
     }
 
-    /// Checks a notification of server `sid`, which may have lost data.
+    /// Checks that server `sid`, which may have lost data, votes only after it has heard from all voters, or to bootstrap
+    /// an empty ensemble.
     pub(crate) fn check_vote(&self, sid: u8, n: &Notification, now_ms: u64) -> CheckResult {
         let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
         // A bootstrap vote for an empty history may be sent just before the server learns that another voter has data.
@@ -77,14 +79,15 @@ impl Contacts {
         })
     }
 
-    /// Checks that server `sid`, which may have lost data, is allowed to lead.
+    /// Checks that server `sid`, which may have lost data, leads only after it has heard from all voters.
     pub(crate) fn check_leader(&self, sid: u8) -> CheckResult {
         ensure(self.may_take_part(), NAME, || {
             format!("server {sid} leads, but may lack what it acknowledged")
         })
     }
 
-    /// Checks a packet of server `sid`, which may have lost data.
+    /// Checks that server `sid`, which may have lost data, acknowledges no proposal, and reports a current epoch to a
+    /// leader only after it has heard from all voters.
     pub(crate) fn check_packet(&self, sid: u8, packet: &Packet) -> CheckResult {
         let confirms = matches!(
             packet,

@@ -38,8 +38,9 @@ impl Epochs {
         })
     }
 
-    /// Checks the current epoch of a recovered history that ends at `end`. Recovery raises it to the epoch of `end`
-    /// without storing it. The server has acknowledged nothing in such an epoch, so it may go back with the history.
+    /// Checks that `currentEpoch` has not decreased in a recovery whose log ends at `end`. An epoch that recovery only
+    /// derived from `end` is not recorded: the server never stored or acknowledged it, so it may decrease again with a
+    /// truncation.
     pub(crate) fn recovered(&mut self, sid: u8, epoch: Epoch, end: Zxid) -> CheckResult {
         let may_be_derived = epoch == end.epoch() && self.current.get(&sid) < Some(&epoch);
         if may_be_derived {

@@ -33,7 +33,7 @@ pub(crate) struct ExactlyOnce {
 }
 
 impl ExactlyOnce {
-    /// Checks and records a newly committed transaction.
+    /// Checks that a newly committed transaction repeats no request and belongs to an open session, and records it.
     pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         if session == SessionId::NONE {
@@ -85,7 +85,7 @@ impl ExactlyOnce {
     /// Checks that a session's requests take effect in xid order, even across connections.
     fn check_order(&mut self, txn: &Txn) -> CheckResult {
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
-        // As in Apache, `closeSession` is accepted from any server without an owner check, so it may be out of order.
+        // As in Apache, `closeSession` is accepted even from a server that the client has since left, so it may be out of order.
         if is_error_only(&txn.body) || closes {
             return Ok(());
         }

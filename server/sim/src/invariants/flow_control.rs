@@ -14,8 +14,9 @@ const MEMORY: &str = "client memory";
 /// The time for which the server tolerates a full memory budget before it evicts a connection, plus the interval of that check.
 const EVICTION_DELAY_US: Us = 2_100_000;
 
-/// Returns the longest time for which the server may let a request wait. The server detects a stalled client only after
-/// granting it memory, so each half `budget` of the `stalled_bytes` ahead of the request takes one more eviction round.
+/// Returns the longest time for which a request may wait for memory behind stalled clients that ask for `stalled_bytes`.
+/// The server detects a stalled client only after granting it memory, so each eviction round clears only half a `budget`
+/// of them.
 pub(crate) fn wait_max_us(stalled_bytes: u64, budget: u64) -> Us {
     (2 + stalled_bytes.div_ceil(budget / 2)) * EVICTION_DELAY_US
 }
@@ -38,9 +39,10 @@ impl Memory {
         }
     }
 
-    /// Checks the memory against the budgets. Requests may exceed theirs by one request, plus each
-    /// connection's read credit and first request. Replies may reach four times theirs: the server
-    /// cuts them back at three times, and more accumulate until then.
+    /// Checks that the memory for requests and replies stays within its budgets, plus a tolerance. Requests may exceed
+    /// their budget by one request, plus the bytes that each connection may read without asking for memory. Replies may
+    /// reach four times their budget, because the server cuts them back only at three times and more accumulate
+    /// meanwhile.
     pub(crate) fn check(&self, sid: u8, limits: &ClientLimits) -> CheckResult {
         let slack = self.largest_request + self.connections * 2 * CREDIT_BYTES;
         ensure(

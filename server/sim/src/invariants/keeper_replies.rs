@@ -20,7 +20,7 @@ use crate::oracle::keeper::Draft;
 /// Upper bound on the bytes that a server counts for one part or node, besides its path and data.
 const OVERHEAD_BYTES: usize = 256;
 
-/// Upper bound on the share of a transaction that the workload's other parts leave unusable for a recursive remove.
+/// Upper bound on the transaction bytes taken by the other operations of a multi that contains a recursive remove.
 const OTHER_PARTS_BYTES: u64 = 10_000;
 
 /// Decodes a reply into one result per part. Like ClickHouse, accepts no trailing bytes.
@@ -46,7 +46,7 @@ fn decode<T: Part>(batch: &Batch<T>, reply: &Reply) -> Result<Vec<PartReply>, Vi
     Ok(parts)
 }
 
-/// Checks the reply to a read against the state at `zxid`.
+/// Checks that the reply to a read or multiRead equals the reference model's result at `zxid`, and respects the size limit.
 pub(crate) fn check_read(
     batch: &Batch<KeeperRead>,
     reply: &Reply,
@@ -126,7 +126,8 @@ fn sorted(mut response: Response) -> Response {
     response
 }
 
-/// Checks the reply to a write, and the effect of its transaction, which has `header` and follows the zxid `before`.
+/// Checks that the reply to a write and the effect of its transaction equal the reference model's result. The transaction
+/// has `header`, and `before` is the zxid of its predecessor.
 pub(crate) fn check_write(
     batch: &Batch<KeeperWrite>,
     reply: &Reply,
@@ -168,7 +169,8 @@ pub(crate) fn check_write(
     })
 }
 
-/// Whether `part` removes a subtree whose deletes do not fit in a transaction. Near the limit, returns `is_refused`.
+/// Whether `part` removes a subtree whose deletes do not fit in a transaction. Near the size limit both answers are
+/// valid, so the server's own decision, `is_refused`, is returned.
 fn is_oversized(part: &KeeperWrite, is_refused: bool, tree: &Oracle, zxid: Zxid) -> bool {
     let KeeperWrite::RemoveRecursive { path, .. } = part else {
         return false;

@@ -42,7 +42,8 @@ enum Support {
     KnownDisabled(Zxid),
 }
 
-/// Tracks the voters' support for Keeper's writes, and the time from which all servers must know of its loss.
+/// Tracks which voters support Keeper's write operations and, for a voter that no longer does, the zxid from which all
+/// servers must know that.
 #[derive(Debug, Default)]
 pub(crate) struct KeeperSupport {
     /// The state of each server. Servers that never had Keeper's extensions have no entry.
@@ -63,7 +64,8 @@ impl KeeperSupport {
     pub(crate) fn on_serving(&mut self, sid: u8, is_voter: bool, highest: Zxid) {
         if let Some(support @ (Support::Disabled | Support::Joined(_))) = self.servers.get_mut(&sid)
         {
-            // An observer may have joined an observer master, which does not tell the leader.
+            // Count only a voter as joined. An observer may be connected to a follower, so the leader need not know that
+            // it lacks the extensions.
             *support = match is_voter {
                 true => Support::Joined(highest),
                 false => Support::Disabled,
@@ -80,7 +82,7 @@ impl KeeperSupport {
         }
     }
 
-    /// Checks the feature flags that a client has read at `zxid`, when the ensemble had these `voters`.
+    /// Checks that feature flags read at `zxid` do not announce Keeper's writes if one of the `voters` is known to lack them.
     pub(crate) fn check_flags(
         &self,
         flags: FeatureFlags,
@@ -100,7 +102,7 @@ impl KeeperSupport {
         })
     }
 
-    /// Checks the feature flags of server `sid` when all servers are in sync.
+    /// Checks that, once all servers are in sync, server `sid` announces Keeper's writes exactly if all voters support them.
     pub(crate) fn check_at_rest(
         &self,
         sid: u8,
@@ -110,8 +112,8 @@ impl KeeperSupport {
         let supports = |sid| matches!(self.servers.get(sid), Some(Support::Enabled));
         let expected = voters.iter().all(supports);
         let is_exact = WRITES.iter().all(|write| flags.has(*write) == expected);
-        // A non-voter may rightly withhold the writes: its observer master may lack Keeper's extensions, or it may count
-        // spare machines as voters.
+        // A non-voter may leave Keeper's writes out of its feature flags: the follower that it replicates from may lack
+        // Keeper's extensions, or it may count spare machines as voters.
         let may_withhold = !voters.contains(&sid) && !announces_writes(flags);
         ensure(is_exact || may_withhold, NAME, || {
             format!("server {sid} announces {flags:x?} at rest; voters {voters:?}, {self:?}")
@@ -124,7 +126,7 @@ pub(crate) fn announces_writes(flags: FeatureFlags) -> bool {
     WRITES.iter().any(|write| flags.has(*write))
 }
 
-/// Checks the opcode of a request that a learner has forwarded to server `sid`.
+/// Checks that no learner forwards a Keeper write to server `sid` unless that server has Keeper's extensions (`is_enabled`).
 pub(crate) fn check_forwarded(sid: u8, is_enabled: bool, op: i32) -> CheckResult {
     let is_keepers = op == OpCode::KeeperMulti.to_wire() || (500..=507).contains(&op);
     ensure(is_enabled || !is_keepers, NAME, || {
@@ -132,7 +134,7 @@ pub(crate) fn check_forwarded(sid: u8, is_enabled: bool, op: i32) -> CheckResult
     })
 }
 
-/// Checks the error codes in the reply to a request with the opcode `op`, on a connection in Keeper's dialect.
+/// Checks that ClickHouse can handle every error code in the reply to a request with the opcode `op`.
 pub(crate) fn check_error_codes(op: OpCode, reply: &Reply) -> CheckResult {
     let mut codes = vec![reply.header.err];
     if reply.header.err == 0 && matches!(op, OpCode::Multi | OpCode::MultiRead) {
@@ -145,8 +147,8 @@ pub(crate) fn check_error_codes(op: OpCode, reply: &Reply) -> CheckResult {
     })
 }
 
-/// Whether ClickHouse takes `code` as the result of one request, or rightly as the end of its session. Other invariants
-/// check that the session has expired, or that the server is read-only.
+/// Whether ClickHouse handles the error `code`, either as the result of one request or as a legitimate end of its
+/// session. For the latter, other invariants check that the session really has expired or that the server is read-only.
 fn is_handled(code: i32) -> bool {
     let ends_session = [ErrorCode::SessionExpired, ErrorCode::NotReadOnly].map(ErrorCode::to_wire);
     matches!(

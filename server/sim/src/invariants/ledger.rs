@@ -25,7 +25,7 @@ pub(crate) enum Exception {
     MarkWindow,
     /// A majority of empty servers has bootstrapped a new ensemble, and could not reach a voter with data.
     Founding,
-    /// An Apache member or `quorate.voteAfterDataLoss` lets an incomplete history vote.
+    /// A server that has lost data may vote, because it mimics Apache or `quorate.voteAfterDataLoss` is set.
     ApacheRule,
     /// An administrator has run `quorate accept-loss`, or has bootstrapped empty voters.
     AcceptedLoss,
@@ -33,7 +33,8 @@ pub(crate) enum Exception {
     ForcedRecovery,
 }
 
-/// Returns the znode of a write. The number occurs twice, so that damage cannot turn one write into another.
+/// Returns the path of the znode that write number `write` creates. The number occurs twice in the path, so that
+/// corrupted bytes cannot turn it into the path of another write.
 pub(crate) fn path_of(write: u32) -> String {
     format!("{PREFIX}{write:0DIGITS$}{write:0DIGITS$}")
 }
@@ -55,7 +56,7 @@ pub(crate) fn writes_of(database: &Database) -> BTreeSet<u32> {
     writes_in(&database.snapshot().collect::<Vec<_>>().concat()).collect()
 }
 
-/// The faults since all servers last agreed.
+/// The consequences of the disk faults since all servers last had the same state.
 #[derive(Debug, Default)]
 struct Incident {
     has_lost_majority: bool,
@@ -71,7 +72,7 @@ pub(crate) struct Ledger {
     acknowledged: Vec<(u32, Zxid)>,
     /// For each leader, the number of writes that were acknowledged before its election.
     owed: BTreeMap<u8, usize>,
-    /// The writes that a leader may lack.
+    /// The acknowledged writes that a leader is allowed to lack, because the injected faults justify their loss.
     forfeited: BTreeSet<u32>,
     /// The writes of which a fault has left no intact copy.
     destroyed: BTreeSet<u32>,
@@ -93,7 +94,7 @@ impl Ledger {
         self.acknowledged.iter().any(|(other, _)| *other == write)
     }
 
-    /// Whether all servers have agreed since the last disk fault.
+    /// Whether all servers have reached the same state since the last disk fault.
     pub(crate) fn is_settled(&self) -> bool {
         self.incident.is_none()
     }
@@ -105,7 +106,7 @@ impl Ledger {
             .is_some_and(|incident| incident.may_need_person)
     }
 
-    /// Whether an [`Exception`] applies.
+    /// Whether the loss of acknowledged writes is currently tolerated, for one of the reasons in [`Exception`].
     pub(crate) fn is_excepted(&self) -> bool {
         self.incident
             .as_ref()
@@ -113,7 +114,7 @@ impl Ledger {
     }
 
     /// Records a disk fault. `copies` are the writes that still have an intact copy. If no majority of the voters is
-    /// intact, `electable` has the writes in the histories of the intact ones.
+    /// intact, `electable` holds the writes on the intact voters, and all other writes may be lost.
     pub(crate) fn on_damage(&mut self, copies: &BTreeSet<u32>, electable: Option<&BTreeSet<u32>>) {
         self.incident.get_or_insert_default().has_lost_majority |= electable.is_some();
         self.destroyed
@@ -148,13 +149,15 @@ impl Ledger {
         self.owed.insert(sid, self.acknowledged.len());
     }
 
-    /// Checks the `tree` with which the leader `sid` begins to serve.
+    /// Checks that the `tree` of the new leader `sid` has every write that was acknowledged before its election, except
+    /// for tolerated losses.
     pub(crate) fn check_leader(&self, sid: u8, tree: &BTreeSet<u32>) -> CheckResult {
         let owed = self.owed.get(&sid).copied().unwrap_or(0);
         self.check_tree(&format!("leader {sid}"), owed, tree)
     }
 
-    /// Checks the `tree` on which all servers agree. Afterwards, no earlier [`Exception`] applies.
+    /// Checks that the `tree` on which all servers agree has every acknowledged write, except for tolerated losses.
+    /// Afterwards, no earlier [`Exception`] applies.
     pub(crate) fn settle(&mut self, tree: &BTreeSet<u32>) -> CheckResult {
         self.check_tree("the ensemble", usize::MAX, tree)?;
         if self.is_excepted() {
@@ -178,8 +181,8 @@ impl Ledger {
         })
     }
 
-    /// Checks that the `tree` has no acknowledged write when server `sid` discards it, because a
-    /// leader has rejected it as another ensemble's.
+    /// Checks that server `sid` loses no acknowledged write by discarding its `tree`, which it does when a leader rejects
+    /// its data as belonging to another ensemble.
     pub(crate) fn check_yield(&self, sid: u8, tree: &BTreeSet<u32>) -> CheckResult {
         let has_writes = self
             .acknowledged
@@ -190,7 +193,8 @@ impl Ledger {
         })
     }
 
-    /// Checks `copies`, the writes in all files of all servers.
+    /// Checks that every acknowledged write is in `copies`, the writes found in all files of all servers, unless a fault
+    /// has destroyed its last copy.
     pub(crate) fn check_files(&self, copies: &BTreeSet<u32>) -> CheckResult {
         self.acknowledged.iter().try_for_each(|(write, zxid)| {
             ensure(copies.contains(write) || self.destroyed.contains(write), "last copy", || {

@@ -99,9 +99,9 @@ impl Locks {
         self.check(session)
     }
 
-    /// Checks that no running server keeps the connection of a client that has just lost its lock. `is_open` gets the
-    /// period in which the server must have received a frame from the client. That period ends a twentieth of the
-    /// timeout before now, because a server takes that long to react to a client that was cut off.
+    /// Checks that a running server has closed the connection of each client whose lock was just released by an expiry.
+    /// The check applies only if the server heard from the client in the period passed to `is_open`. That period excludes
+    /// the last twentieth of the session timeout, which a server needs to react.
     pub(crate) fn check_closed(
         &mut self,
         is_open: impl Fn(StreamId, Range<Us>) -> bool,

@@ -14,7 +14,7 @@ pub(crate) const NAME: &str = "progress";
 /// Maximum number of server rounds (see the module docs) for which a write may be the oldest of its connection.
 const ROUNDS_MAX: usize = 5;
 
-/// A shorter wait never counts as starvation, however many writes of other clients the server answers meanwhile.
+/// Minimum wait for a write to count as starved, however many writes of other clients the server answers meanwhile.
 const STARVATION_MIN_US: Us = 1_000_000;
 
 #[derive(Debug)]

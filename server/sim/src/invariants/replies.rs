@@ -151,7 +151,8 @@ pub(crate) fn transaction<'a>(
     Ok(txn)
 }
 
-/// Checks the reply to a write. `ended` is the zxid that closed the session, if it is closed.
+/// Checks that the reply to a write matches its committed transaction and the state before it. `ended` is the zxid that
+/// closed the session, if it is closed.
 pub(crate) fn check_write(
     (session, ended): (SessionId, Option<Zxid>),
     xid: zk_wire::Xid,

@@ -16,7 +16,7 @@ pub(crate) struct StaysConnected {
 }
 
 impl StaysConnected {
-    /// Checks a disconnect that the application of `client` did not ask for.
+    /// Reports a violation if `client`, which has lost its connection involuntarily, is required to stay connected.
     pub(crate) fn on_disconnect(
         &self,
         client: u8,

@@ -21,7 +21,7 @@ pub(crate) struct Transfers {
 }
 
 impl Transfers {
-    /// Checks a transfer from `sid`, the leader of `epoch`, to server `to`.
+    /// Checks that the whole log of `sid`, the leader of `epoch`, is committed and is durable on its successor `to`.
     pub(crate) fn on_transfer(
         &mut self,
         sid: u8,

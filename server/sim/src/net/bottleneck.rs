@@ -41,7 +41,8 @@ impl Bottleneck {
         }
     }
 
-    /// Starts the next slot, and returns up to `len_max` bytes to send in it. Drops the flows of dead streams.
+    /// Gives the next connection its round-robin turn, and returns up to `len_max` of its queued bytes. Drops the queues
+    /// of dead streams.
     pub(super) fn pop(
         &mut self,
         len_max: usize,

@@ -99,7 +99,8 @@ impl Draft {
         Self { tree, header }
     }
 
-    /// Returns a path whose state or watch events in this transaction differ between the draft and `oracle`.
+    /// Returns a path for which the result of the request (`self`) and that of the committed transaction (`oracle`)
+    /// differ, in the node's state or in its watch events.
     pub(crate) fn first_difference<'a>(&'a self, oracle: &'a Oracle) -> Option<&'a String> {
         let zxid = self.header.zxid;
         let view = |tree: &'a Oracle, path: &String| {
@@ -145,7 +146,7 @@ impl Draft {
             }
             KeeperWrite::RemoveRecursive { path, limit } if node.is_some() => {
                 let below = self.tree.descendants(path, self.header.zxid);
-                // The root counts, but a leaf is removed even with a limit of 0.
+                // The node at `path` counts towards `limit` too, but a node without children is removed even with a limit of 0.
                 if !below.is_empty() && below.len() >= *limit as usize {
                     return Err(ErrorCode::NotEmpty);
                 }

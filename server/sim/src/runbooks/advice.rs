@@ -7,7 +7,8 @@ use super::{Administrator, ELECTION_US};
 use crate::invariants::{CheckResult, ensure};
 use crate::writer::Activity;
 
-/// The number of commands and waits within which the ensemble must serve.
+/// Maximum number of rounds until the ensemble must serve. In each round, the administrator runs one recommended command
+/// or waits.
 const ROUNDS_MAX: usize = 16;
 
 /// A remedy that the status message of a blocked server recommends.
@@ -44,7 +45,7 @@ impl Administrator<'_> {
                 }
                 continue;
             }
-            // Follow the advice of the server whose history is to be kept first.
+            // Look first at the status message of `wanted`, the server whose history the administrator wants to keep.
             let mut advisers = std::iter::once(wanted).chain(members);
             let Some(command) = advisers.find_map(|sid| self.advice_of(sid, wanted)) else {
                 continue;
@@ -126,7 +127,7 @@ impl Administrator<'_> {
         })
     }
 
-    /// Accepts the loss on each member within a few network delays. Any history may be given up, but not the last.
+    /// Runs `accept-loss` on all members almost simultaneously, and checks that at least one of them keeps its history.
     fn accept_loss_everywhere(&mut self) -> CheckResult {
         for sid in self.members.clone() {
             self.accept_loss(sid)?;

@@ -22,23 +22,23 @@ const DOWNTIME_US: Us = 100_000;
 
 #[derive(Debug, Clone, Copy)]
 enum Procedure {
-    /// Server 3 is dead, and the empty server 4 is added to the list. The servers start in this order.
+    /// Server 3 is dead, and the empty server 4 is added to the member list. The array gives the start order of the live servers.
     JoinBesideDeadVoter([u8; 3]),
     /// Server 3 loses its disk while the others serve.
     ReplaceDisk,
-    /// All servers stop. The first n keep their disks, and the others lose them.
+    /// All servers restart. The given number of them keep their disks, and the others start empty.
     RestartWithSurvivors(u8),
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// Resets the connections of the empty server.
+    /// Resets the connections of the server that is joining with an empty disk.
     Reset,
     CrashEmptyServer(Crash),
     CrashLeader(Crash),
 }
 
-/// A fault that strikes once, after a number of steps.
+/// A fault that is injected once, after a given number of protocol steps (quorum packets or disk operations).
 #[derive(Debug, Default)]
 struct Interruption {
     fault: Option<Fault>,

@@ -61,7 +61,8 @@ impl Administrator<'_> {
         self.held.insert(to, writes);
     }
 
-    /// Replaces a member's directory with that of any machine, which may be running or long removed.
+    /// Replaces the data directory of member `sid` with a copy from a random machine, which may be running or no longer
+    /// be a member.
     fn copy_to(&mut self, sid: u8) -> CheckResult {
         let from = self.pick(self.machines()).unwrap_or(sid);
         self.note(sid, &format!("copy from {from}"));
@@ -114,7 +115,7 @@ impl Administrator<'_> {
         Ok(())
     }
 
-    /// Changes to any list of members. The added machines keep the data that they have.
+    /// Makes a random set of machines the new member list. Added machines keep their existing data.
     fn resize(&mut self) -> CheckResult {
         let members = self.some(self.machines());
         match members.is_empty() {
@@ -123,7 +124,7 @@ impl Administrator<'_> {
         }
     }
 
-    /// Stops the removed servers, and restarts the others with the new list, at once or in turn.
+    /// Changes the member list to `members`: stops the removed servers and restarts the others, together or one at a time.
     fn change_members(&mut self, members: BTreeSet<u8>) -> CheckResult {
         self.stop(&self.members - &members)?;
         self.members = members;

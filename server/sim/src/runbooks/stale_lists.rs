@@ -113,7 +113,7 @@ impl Administrator<'_> {
     }
 }
 
-/// The members in the generated file of server `sid`.
+/// Returns the outdated member list in the config file of server `sid`: the original voters and `sid` itself.
 fn template_of(sid: u8) -> BTreeSet<u8> {
     OLD_VOTERS.into_iter().chain([sid]).collect()
 }

@@ -16,7 +16,7 @@ fn who() -> AuditedClient {
     }
 }
 
-/// The lines of a write, without what they say of who asks.
+/// Returns the audit log lines for a write request, without the leading fields that identify the client.
 fn reported(request: &Request, outcome: Option<TxnOutcome>) -> Vec<String> {
     let entry = Entry::Core(AuditEntry::Write {
         client: who(),

@@ -43,7 +43,7 @@ fn times(began: u64, decided: u64, done: u64) -> StepTimes {
     }
 }
 
-/// Count and sum of a summary.
+/// Returns the number and the sum of the observations in a summary metric.
 fn seen(summary: &crate::metrics::Summary) -> (u64, u64) {
     (summary.count(), summary.sum())
 }
