@@ -1,8 +1,7 @@
 //! Runs MinIO as an S3 server that pods of the harness's cluster can reach, with fault injection.
 
 use std::fs;
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +12,7 @@ use anyhow::Result;
 use quorate_testkit::peers::process::Process;
 use quorate_testkit::peers::{ports, wait_for};
 use quorate_testkit::plain_http;
+use quorate_testkit::relay::{Hooks, Relay};
 use quorate_testkit::tools::conda;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -58,14 +58,24 @@ pub(super) struct S3 {
     disk: SmallDisk,
     home: TempDir,
     minio_address: SocketAddr,
-    address: SocketAddr,
-    relay: Arc<Relay>,
+    relay: Relay,
+    throttle: Arc<Throttle>,
 }
 
+/// The relay hooks for [`StoreFault::Slow`].
 #[derive(Default)]
-struct Relay {
+struct Throttle {
     is_slow: AtomicBool,
-    ends: AtomicBool,
+}
+
+impl Hooks for Throttle {
+    fn before_read(&self) -> usize {
+        if !self.is_slow.load(Ordering::Relaxed) {
+            return usize::MAX;
+        }
+        thread::sleep(SLOW_PAUSE);
+        SLOW_BYTES
+    }
 }
 
 impl S3 {
@@ -77,30 +87,28 @@ impl S3 {
         let disk = SmallDisk::new(&data)?;
         fs::create_dir_all(data.join("store").join(BUCKET))?;
         let minio_address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
-        let listener = TcpListener::bind((here, 0))?;
+        let throttle = Arc::<Throttle>::default();
         let mut store = Self {
             process: None,
             disk,
             home,
             minio_address,
-            address: listener.local_addr()?,
-            relay: Arc::default(),
+            relay: Relay::with_hooks(here, minio_address, Arc::clone(&throttle))?,
+            throttle,
         };
-        let relay = store.relay.clone();
-        thread::spawn(move || relay.serve(&listener, minio_address));
         store.run(PASSWORD)?;
         Ok(store)
     }
 
     /// Returns the data of a Secret with valid credentials for this store.
     pub(super) fn credentials(&self) -> Value {
-        credentials(self.address, PASSWORD)
+        credentials(self.relay.address(), PASSWORD)
     }
 
     pub(super) fn fail(&mut self, fault: StoreFault) -> Result<()> {
         match fault {
             StoreFault::Away => self.process = None,
-            StoreFault::Slow => self.relay.is_slow.store(true, Ordering::Relaxed),
+            StoreFault::Slow => self.throttle.is_slow.store(true, Ordering::Relaxed),
             StoreFault::Full => self.disk.fill(0)?,
             StoreFault::WrongCredentials => self.run("another-password")?,
         }
@@ -110,7 +118,7 @@ impl S3 {
     pub(super) fn repair(&mut self, fault: StoreFault) -> Result<()> {
         match fault {
             StoreFault::Away | StoreFault::WrongCredentials => self.run(PASSWORD)?,
-            StoreFault::Slow => self.relay.is_slow.store(false, Ordering::Relaxed),
+            StoreFault::Slow => self.throttle.is_slow.store(false, Ordering::Relaxed),
             StoreFault::Full => self.disk.free()?,
         }
         Ok(())
@@ -142,55 +150,5 @@ impl S3 {
         })?;
         self.process = Some(process);
         Ok(())
-    }
-}
-
-impl Drop for S3 {
-    fn drop(&mut self) {
-        self.relay.ends.store(true, Ordering::Relaxed);
-        // The relay waits for a connection. If that fails, it has ended.
-        drop(TcpStream::connect(self.address));
-    }
-}
-
-impl Relay {
-    fn serve(self: Arc<Self>, listener: &TcpListener, server: SocketAddr) {
-        for client in listener.incoming().flatten() {
-            if self.ends.load(Ordering::Relaxed) {
-                return;
-            }
-            let relay = self.clone();
-            // The client hears of a failure by the end of its connection.
-            thread::spawn(move || drop(relay.connect(&client, server)));
-        }
-    }
-
-    fn connect(&self, client: &TcpStream, server: SocketAddr) -> io::Result<()> {
-        let server = TcpStream::connect(server)?;
-        thread::scope(|scope| {
-            scope.spawn(|| self.pass_on(&server, client));
-            self.pass_on(client, &server);
-        });
-        Ok(())
-    }
-
-    fn pass_on(&self, mut from: &TcpStream, mut to: &TcpStream) {
-        let mut buffer = vec![0; 1 << 16];
-        loop {
-            let mut len = buffer.len();
-            if self.is_slow.load(Ordering::Relaxed) {
-                thread::sleep(SLOW_PAUSE);
-                len = SLOW_BYTES;
-            }
-            let part = buffer.split_at_mut(len).0;
-            let passed = from
-                .read(part)
-                .and_then(|len| to.write_all(part.split_at(len).0).map(|()| len));
-            if !passed.is_ok_and(|len| len > 0) {
-                // It may be closed already.
-                drop(to.shutdown(Shutdown::Both));
-                return;
-            }
-        }
     }
 }

@@ -1,43 +1,70 @@
 //! A proxy that records the opcodes that ClickHouse sends.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
-use std::thread;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Bytes, BytesMut};
+use quorate_testkit::relay::{Direction, Hooks, Relay};
 use zk_wire::client::keeper::{Batch, Part};
 use zk_wire::client::{MultiOp, OpCode, Request, RequestHeader};
 use zk_wire::frame::take_frame;
 
 const FRAME_LEN_MAX: usize = 2 << 20;
-const CHUNK_LEN_MAX: usize = 16 << 10;
 
 /// Number of recorded chunks after which the proxy waits for [`Recorder::expect`].
 const CHUNKS_MAX: usize = 100_000;
 
-/// A proxy that accepts only one connection, so a client that reconnects fails.
+/// A proxy that relays only one connection, so a client that reconnects fails.
 pub(super) struct Recorder {
     pub(super) address: SocketAddr,
     chunks: Receiver<Vec<u8>>,
     unparsed: BytesMut,
     is_past_handshake: bool,
+    _relay: Relay,
+}
+
+/// The relay hooks that copy the client's bytes to a [`Recorder`].
+struct Tap {
+    chunks: SyncSender<Vec<u8>>,
+    has_connected: AtomicBool,
+}
+
+impl Hooks for Tap {
+    fn connect(&self, _client: &TcpStream, target: SocketAddr) -> io::Result<TcpStream> {
+        if self.has_connected.swap(true, Ordering::Relaxed) {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        TcpStream::connect(target)
+    }
+
+    fn before_forward(&self, direction: Direction, chunk: &[u8]) -> ControlFlow<()> {
+        if direction == Direction::ToTarget && self.chunks.send(chunk.to_vec()).is_err() {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 impl Recorder {
     pub(super) fn to(server: SocketAddr) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let address = listener.local_addr()?;
         let (sender, chunks) = mpsc::sync_channel(CHUNKS_MAX);
-        // The client learns of a failure by the end of its connection.
-        thread::spawn(move || drop(relay(listener, server, &sender)));
+        let tap = Tap {
+            chunks: sender,
+            has_connected: AtomicBool::new(false),
+        };
+        let relay = Relay::with_hooks(Ipv4Addr::LOCALHOST, server, Arc::new(tap))?;
         Ok(Self {
-            address,
+            address: relay.address(),
             chunks,
             unparsed: BytesMut::new(),
             is_past_handshake: false,
+            _relay: relay,
         })
     }
 
@@ -69,33 +96,4 @@ fn opcodes(frame: Bytes) -> Result<Vec<String>> {
     };
     let name = |part: &OpCode| format!("{op}/{}", part.to_wire());
     Ok(parts.iter().map(name).collect())
-}
-
-fn relay(listener: TcpListener, server: SocketAddr, chunks: &SyncSender<Vec<u8>>) -> Result<()> {
-    let (client, _) = listener.accept()?;
-    drop(listener);
-    let server = TcpStream::connect(server)?;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    // Either socket may be closed already.
-    let close = || drop([&client, &server].map(|socket| socket.shutdown(Shutdown::Both)));
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            drop(io::copy(&mut &server, &mut &client));
-            close();
-        });
-        let ended = record(&client, &server, chunks);
-        close();
-        ended
-    })
-}
-
-fn record(mut from: &TcpStream, mut to: &TcpStream, chunks: &SyncSender<Vec<u8>>) -> Result<()> {
-    let mut buffer = [0; CHUNK_LEN_MAX];
-    while let len @ 1.. = from.read(&mut buffer)? {
-        let (chunk, _) = buffer.split_at(len);
-        chunks.send(chunk.to_vec())?;
-        to.write_all(chunk)?;
-    }
-    Ok(())
 }
