@@ -1,11 +1,13 @@
-//! Runs real Quorate and Apache ZooKeeper servers on loopback, and provides a client for them. The interop tests, fault
-//! tests and benchmarks build on this module.
+//! Runs real Quorate and Apache ZooKeeper servers on loopback, and provides a client for them. The server's process tests,
+//! the interop tests, the fault tests and the benchmarks build on this module.
 
 pub mod admin;
 pub mod apache;
 pub mod apache_crashes;
 pub mod clickhouse;
 pub mod client;
+pub mod config;
+pub mod connection;
 pub mod ensemble;
 pub mod files;
 pub mod four_letter;
@@ -18,6 +20,7 @@ pub mod server;
 pub mod tree;
 
 pub use client::{Client, Failure};
+pub use connection::Connection;
 pub use ensemble::Ensemble;
 pub use process::Process;
 pub use server::{Kind, Server, Settings};

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use quorate_testkit::peers::Server;
+use quorate_testkit::peers::config::MemberLine;
 use quorate_testkit::relay::Relay;
 
 use super::millis;
@@ -32,17 +33,13 @@ impl Network {
         let mut members = Vec::new();
         for server in &*servers {
             let relay = Relay::start(server.quorum_address(), round_trip)?;
-            let (id, election) = (server.id, server.ports.election);
-            let role = if server.observer { ":observer" } else { "" };
-            members.push((
-                id,
-                format!("server.{id}={}:{election}{role}", relay.address()),
-            ));
+            let line = MemberLine::new(server.id, relay.address().port(), server.ports.election);
+            members.push(line.with_role(server.member().role));
             relays.push(relay);
         }
         for server in servers {
-            let others = members.iter().filter(|(id, _)| *id != server.id);
-            let lines = others.map(|(_, line)| line.clone());
+            let others = members.iter().filter(|line| line.id != server.id);
+            let lines: Vec<String> = others.map(ToString::to_string).collect();
             server.overrides.extend(lines);
         }
         Ok(Self {

@@ -4,29 +4,20 @@
 mod login;
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use bytes::Bytes;
+use rustls::ClientConfig;
 use thiserror::Error;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
-use zk_wire::client::{
-    ConnectRequest, ConnectResponse, MultiOp, MultiResult, ReplyHeader, Request, WatcherEvent,
-    event, multi,
-};
+use zk_wire::client::{ConnectResponse, MultiOp, MultiResult, Request, WatcherEvent, event, multi};
 use zk_wire::jute::Reader;
-use zk_wire::{Acl, DecodeError, SessionId, Stat, Xid, Zxid, frame};
+use zk_wire::{Acl, DecodeError, SessionId, Stat, Xid};
 
-/// Maximum size of a frame from the server.
-const FRAME_LEN_MAX: usize = 64 << 20;
-
-/// Number of bytes requested in each socket read.
-const READ_LEN: usize = 16 << 10;
+use super::connection::{self, Connection, Stream};
 
 /// ZooKeeper's NoNode error code.
 pub const NO_NODE: i32 = -101;
@@ -80,18 +71,10 @@ impl Failure {
     }
 }
 
-/// A plaintext or TLS stream.
-trait Transport: Read + Write + Send + Debug {}
-
-impl<T: Read + Write + Send + Debug> Transport for T {}
-
 /// A session with one server.
 #[derive(Debug)]
 pub struct Client {
-    stream: Box<dyn Transport>,
-    unread: BytesMut,
-    next_xid: i32,
-    session: ConnectResponse,
+    connection: Connection,
     zxid: i64,
     events: VecDeque<WatcherEvent>,
 }
@@ -115,10 +98,8 @@ impl Client {
         config: Arc<ClientConfig>,
         name: &str,
     ) -> Result<Self, Failure> {
-        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        let stream = StreamOwned::new(tls, open(address, limit)?);
-        Self::connect_over(Box::new(stream), limit, None, false)
+        let stream = connection::tls(open(address, limit)?, config, name)?;
+        Self::connect_over(stream, limit, None, false)
     }
 
     /// Opens a session, or resumes `old`, and accepts a read-only server.
@@ -170,30 +151,17 @@ impl Client {
     }
 
     fn connect_over(
-        mut stream: Box<dyn Transport>,
+        stream: Box<dyn Stream>,
         limit: Duration,
         old: Option<&ConnectResponse>,
         read_only: bool,
     ) -> Result<Self, Failure> {
-        let password = old.map_or([0; 16], |old| old.password);
-        let request = ConnectRequest {
-            last_zxid_seen: Zxid::ZERO,
-            timeout_ms: i32::try_from(limit.as_millis()).unwrap_or(i32::MAX),
-            session: old.map(|old| old.session),
-            password: Bytes::copy_from_slice(&password),
-            read_only: Some(read_only),
-        };
-        stream.write_all(&framed(&request.encode()))?;
-        let mut unread = BytesMut::new();
-        let session = ConnectResponse::decode(read_frame(stream.as_mut(), &mut unread)?)?;
-        if session.timeout_ms <= 0 {
+        let connection = Connection::handshake(stream, limit, old, read_only)?;
+        if connection.session.timeout_ms <= 0 {
             return Err(Failure::Session);
         }
         Ok(Self {
-            stream,
-            unread,
-            next_xid: 1,
-            session,
+            connection,
             zxid: 0,
             events: VecDeque::new(),
         })
@@ -202,25 +170,25 @@ impl Client {
     /// The session as the server granted it.
     #[must_use]
     pub fn session(&self) -> &ConnectResponse {
-        &self.session
+        &self.connection.session
     }
 
     /// The session id.
     #[must_use]
     pub fn session_id(&self) -> SessionId {
-        self.session.session
+        self.connection.session.session
     }
 
     /// The xid of the next request.
     #[must_use]
     pub fn next_xid(&self) -> i32 {
-        self.next_xid
+        self.connection.next_xid
     }
 
     /// Continues the xids of the session's previous connection. Servers identify a session's writes by xid, and an earlier
     /// write may still be in flight.
     pub fn number_from(&mut self, xid: i32) {
-        self.next_xid = xid;
+        self.connection.next_xid = xid;
     }
 
     /// The zxid of the last reply.
@@ -234,31 +202,8 @@ impl Client {
     /// # Errors
     /// See [`Failure`].
     pub fn call(&mut self, request: &Request) -> Result<Reader, Failure> {
-        let xid = if *request == Request::Ping {
-            Xid(-2)
-        } else {
-            Xid(self.next_xid)
-        };
-        self.next_xid = self.next_xid.wrapping_add(1).max(1);
-        self.stream
-            .write_all(&framed(&request.encode_with_header(xid)))?;
-        loop {
-            let mut reader = Reader::unlimited(read_frame(self.stream.as_mut(), &mut self.unread)?);
-            let header = ReplyHeader::decode(&mut reader)?;
-            if header.xid == event::EVENT_XID {
-                self.events.push_back(WatcherEvent::decode(&mut reader)?);
-                continue;
-            }
-            if header.xid != xid {
-                let text = format!("xid {} where {xid} was due", header.xid);
-                return Err(DecodeError::Invalid(text).into());
-            }
-            self.zxid = header.zxid;
-            return match header.err {
-                0 => Ok(reader),
-                code => Err(Failure::Refused(code)),
-            };
-        }
+        let xid = self.connection.send(request)?;
+        self.receive(xid)?.map_err(Failure::Refused)
     }
 
     /// Pipelines `requests`, and returns the body or the error code of each reply. Watch events that arrive meanwhile are
@@ -267,34 +212,29 @@ impl Client {
     /// # Errors
     /// See [`Failure`].
     pub fn call_all(&mut self, requests: &[Request]) -> Result<Vec<Result<Reader, i32>>, Failure> {
-        let mut bytes = Vec::new();
-        let first = self.next_xid;
-        for request in requests {
-            bytes.extend_from_slice(&framed(&request.encode_with_header(Xid(self.next_xid))));
-            self.next_xid = self.next_xid.wrapping_add(1).max(1);
-        }
-        self.stream.write_all(&bytes)?;
-        let mut replies = Vec::with_capacity(requests.len());
-        let mut due = Xid(first);
-        while replies.len() < requests.len() {
-            let mut reader = Reader::unlimited(read_frame(self.stream.as_mut(), &mut self.unread)?);
-            let header = ReplyHeader::decode(&mut reader)?;
-            if header.xid == event::EVENT_XID {
-                self.events.push_back(WatcherEvent::decode(&mut reader)?);
+        let xids = self.connection.send_all(requests)?;
+        xids.into_iter().map(|xid| self.receive(xid)).collect()
+    }
+
+    /// Reads the next reply, which must have this xid, and queues the watch events that precede it.
+    fn receive(&mut self, xid: i32) -> Result<Result<Reader, i32>, Failure> {
+        loop {
+            let reply = self.connection.read()?;
+            let mut body = Reader::unlimited(reply.body);
+            if Xid(reply.xid) == event::EVENT_XID {
+                self.events.push_back(WatcherEvent::decode(&mut body)?);
                 continue;
             }
-            if header.xid != due {
-                let text = format!("xid {} where {due} was due", header.xid);
+            if reply.xid != xid {
+                let text = format!("xid {} where {} was due", Xid(reply.xid), Xid(xid));
                 return Err(DecodeError::Invalid(text).into());
             }
-            due = Xid(due.0.wrapping_add(1).max(1));
-            self.zxid = header.zxid;
-            replies.push(match header.err {
-                0 => Ok(reader),
+            self.zxid = reply.zxid;
+            return Ok(match reply.error {
+                0 => Ok(body),
                 code => Err(code),
             });
         }
-        Ok(replies)
     }
 
     /// Creates a znode with an open ACL, and returns its path.
@@ -401,8 +341,7 @@ impl Client {
         if let Some(event) = self.events.pop_front() {
             return Ok(event);
         }
-        let mut reader = Reader::unlimited(read_frame(self.stream.as_mut(), &mut self.unread)?);
-        ReplyHeader::decode(&mut reader)?;
+        let mut reader = Reader::unlimited(self.connection.read()?.body);
         Ok(WatcherEvent::decode(&mut reader)?)
     }
 
@@ -425,7 +364,7 @@ pub fn create_op(path: &str, data: &[u8]) -> MultiOp {
     }
 }
 
-fn open_node(path: &str, data: &[u8], flags: i32) -> CreateRequest {
+pub(super) fn open_node(path: &str, data: &[u8], flags: i32) -> CreateRequest {
     CreateRequest {
         path: path.to_owned(),
         data: Some(Bytes::copy_from_slice(data)),
@@ -451,22 +390,4 @@ pub fn framed(content: &[u8]) -> Vec<u8> {
     raw.extend_from_slice(&len.to_be_bytes());
     raw.extend_from_slice(content);
     raw
-}
-
-fn read_frame(stream: &mut dyn Transport, unread: &mut BytesMut) -> Result<Bytes, Failure> {
-    loop {
-        if let Some(content) = frame::take_frame(unread, 0, FRAME_LEN_MAX)? {
-            return Ok(content);
-        }
-        let mut part = [0; READ_LEN];
-        let len = match stream.read(&mut part) {
-            // A read with a timeout fails with EINTR after the process or the machine was suspended.
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            read => read?,
-        };
-        if len == 0 {
-            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-        }
-        unread.extend_from_slice(part.get(..len).unwrap_or_default());
-    }
 }

@@ -17,8 +17,16 @@ const ANSWER_LEN_MAX: u64 = 1 << 20;
 /// # Errors
 /// When the server does not listen or does not answer in time.
 pub fn ask(address: SocketAddr, word: &str) -> Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, LIMIT)?;
-    stream.set_read_timeout(Some(LIMIT))?;
+    ask_within(address, word, LIMIT)
+}
+
+/// Like [`ask`], with another timeout.
+///
+/// # Errors
+/// As [`ask`].
+pub fn ask_within(address: SocketAddr, word: &str, limit: Duration) -> Result<String> {
+    let mut stream = TcpStream::connect_timeout(&address, limit)?;
+    stream.set_read_timeout(Some(limit))?;
     stream.write_all(word.as_bytes())?;
     let mut answer = Vec::new();
     stream

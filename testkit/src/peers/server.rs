@@ -1,16 +1,23 @@
 //! Manages one local Quorate or Apache server: its directory, ports, configuration file and process.
 
+use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
+use serde_json::Value;
 
+use super::config::{self, MemberLine, Role};
 use super::{Process, apache, apache_crashes, files, four_letter, ports, quorate, wait_for};
-use crate::shell;
+use crate::{plain_http, shell};
+
+/// Timeout for a request of the status page.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A server implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -45,6 +52,27 @@ pub struct Ports {
     pub admin: u16,
 }
 
+impl Ports {
+    /// Allocates four ports that no other test will get.
+    ///
+    /// # Errors
+    /// Fails if no port is free.
+    pub fn free() -> Result<Self> {
+        Ok(Self {
+            client: ports::free()?,
+            quorum: ports::free()?,
+            election: ports::free()?,
+            admin: ports::free()?,
+        })
+    }
+
+    /// The `server.N` line of the voter `id` with these ports on 127.0.0.1.
+    #[must_use]
+    pub fn member_line(self, id: u8) -> MemberLine {
+        MemberLine::new(id, self.quorum, self.election)
+    }
+}
+
 /// The configuration of a test ensemble, apart from its ports and members.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -63,7 +91,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            tick: Duration::from_millis(500),
+            tick: config::TICK,
             extra: Vec::new(),
             properties: Vec::new(),
             in_memory: false,
@@ -93,6 +121,10 @@ pub struct Server {
     pub data_log_directory: Option<PathBuf>,
     /// Whether the server starts with the lowest CPU priority.
     pub low_priority: bool,
+    /// The limit of open files with which the server starts, if it differs from the test's own.
+    pub open_files_max: Option<u32>,
+    /// Additional environment variables for the server's process.
+    pub environment: Vec<(String, String)>,
     /// `zoo.cfg` lines for this server only. They replace the ensemble's settings and members with the same keys.
     pub overrides: Vec<String>,
     /// The snapshots that an Apache server had not finished when Quorate took over its directory. Tests accept Quorate's
@@ -101,6 +133,8 @@ pub struct Server {
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
     directory: PathBuf,
+    /// The name of the configuration file in `directory`.
+    config_name: OsString,
     properties: Vec<String>,
     java_options: Vec<String>,
     process: Option<Process>,
@@ -113,13 +147,42 @@ impl Server {
     /// Fails if the directory cannot be created or no port is free.
     pub fn new(id: u8, kind: Kind, directory: PathBuf) -> Result<Self> {
         fs::create_dir_all(directory.join("data"))?;
-        let ports = Ports {
-            client: ports::free()?,
-            quorum: ports::free()?,
-            election: ports::free()?,
-            admin: ports::free()?,
+        Ok(Self::with_ports(id, kind, directory, Ports::free()?))
+    }
+
+    /// Creates a server that runs the Quorate `binary` with an existing configuration file, without starting it.
+    ///
+    /// Only the client and admin ports are read from the file. The server's `id` and its other ports are 0. If the client
+    /// port is set elsewhere, the file must name it in a comment, as `# clientPort=2181`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or lacks one of the two ports.
+    pub fn from_config(binary: &Path, config: &Path) -> Result<Self> {
+        let text = fs::read_to_string(config)?;
+        let port = |key: &str| -> Result<u16> {
+            let mut lines = text.lines().map(|line| line.trim_start_matches("# "));
+            let value = lines.find_map(|line| line.strip_prefix(key));
+            Ok(value
+                .with_context(|| format!("no {key} in {}", config.display()))?
+                .parse()?)
         };
+        let ports = Ports {
+            client: port("clientPort=")?,
+            quorum: 0,
+            election: 0,
+            admin: port("admin.serverPort=")?,
+        };
+        let parts = config.parent().zip(config.file_name());
+        let (directory, name) = parts.context("a configuration path without a file name")?;
         Ok(Self {
+            binary: Some(binary.to_owned()),
+            config_name: name.to_owned(),
+            ..Self::with_ports(0, Kind::Quorate, directory.to_owned(), ports)
+        })
+    }
+
+    fn with_ports(id: u8, kind: Kind, directory: PathBuf, ports: Ports) -> Self {
+        Self {
             id,
             kind,
             binary: None,
@@ -129,15 +192,18 @@ impl Server {
             second_host: None,
             data_log_directory: None,
             low_priority: false,
+            open_files_max: None,
+            environment: Vec::new(),
             overrides: Vec::new(),
             unfinished_snapshots: Vec::new(),
             host: Ipv4Addr::LOCALHOST,
             namespace: None,
             directory,
+            config_name: "zoo.cfg".into(),
             properties: Vec::new(),
             java_options: apache::TEST_OPTIONS.map(str::to_owned).to_vec(),
             process: None,
-        })
+        }
     }
 
     /// Makes the server run in a network namespace, with the address `host`.
@@ -176,7 +242,7 @@ impl Server {
     /// The path of the server's configuration file.
     #[must_use]
     pub fn config_path(&self) -> PathBuf {
-        self.directory.join("zoo.cfg")
+        self.directory.join(&self.config_name)
     }
 
     /// The path of the file that receives the server's stdout and stderr.
@@ -190,16 +256,9 @@ impl Server {
     /// # Errors
     /// When the directory cannot be written.
     pub fn configure(&self, settings: &Settings, members: &[String]) -> Result<()> {
-        let mut text = format!(
-            "dataDir={}\nclientPort={}\nclientPortAddress={}\ntickTime={}\ninitLimit=20\n\
-             syncLimit=10\nmaxClientCnxns=0\nmaxSessionTimeout=60000\n4lw.commands.whitelist=*\n",
-            self.data_directory().display(),
-            self.ports.client,
-            self.host,
-            settings.tick.as_millis(),
-        );
-        writeln!(text, "admin.serverPort={}", self.ports.admin)?;
-        writeln!(text, "admin.serverAddress={}", self.host)?;
+        let (data, client) = (self.data_directory(), self.client_address());
+        let mut text = config::base_lines(&data, client, self.ports.admin, settings.tick);
+        text.push_str("maxClientCnxns=0\nmaxSessionTimeout=60000\n");
         if let Some(directory) = &self.data_log_directory {
             fs::create_dir_all(directory.join("version-2"))?;
             writeln!(text, "dataLogDir={}", directory.display())?;
@@ -231,29 +290,38 @@ impl Server {
     /// The server's `server.N` line for a static member list.
     #[must_use]
     pub fn member_line(&self) -> String {
-        let role = if self.observer { ":observer" } else { "" };
-        let hosts = [Some(self.host), self.second_host];
-        let place = |host| format!("{host}:{}:{}", self.ports.quorum, self.ports.election);
-        let places: Vec<String> = hosts.into_iter().flatten().map(place).collect();
-        format!("server.{}={}{role}", self.id, places.join("|"))
+        self.member().to_string()
+    }
+
+    /// The parts of [`Server::member_line`], for callers that change some.
+    #[must_use]
+    pub fn member(&self) -> MemberLine {
+        MemberLine {
+            host: self.host,
+            second_host: self.second_host,
+            role: if self.observer {
+                Role::Observer
+            } else {
+                Role::Implicit
+            },
+            ..self.ports.member_line(self.id)
+        }
     }
 
     /// The server's `server.N` line with its role and client address, as in a reconfig request and in `/zookeeper/config`.
     #[must_use]
     pub fn whole_line(&self) -> String {
-        let role = if self.observer {
-            "observer"
-        } else {
-            "participant"
+        let line = MemberLine {
+            second_host: None,
+            role: if self.observer {
+                Role::Observer
+            } else {
+                Role::Participant
+            },
+            client: Some(self.client_address()),
+            ..self.member()
         };
-        format!(
-            "server.{}={host}:{}:{}:{role};{host}:{}",
-            self.id,
-            self.ports.quorum,
-            self.ports.election,
-            self.ports.client,
-            host = self.host,
-        )
+        line.to_string()
     }
 
     /// Changes the server's address, which takes effect when it is configured again.
@@ -324,6 +392,12 @@ impl Server {
         if self.low_priority {
             command = shell::through("nice", "-n19", &command);
         }
+        if let Some(max) = self.open_files_max {
+            command = with_open_files_max(max, &command);
+        }
+        // The tests themselves may run in a pod.
+        command.env_remove("KUBERNETES_SERVICE_HOST");
+        command.envs(self.environment.iter().cloned());
         command.current_dir(&self.directory);
         self.process = Some(Process::start(&mut command, &self.log_path())?);
         Ok(())
@@ -338,6 +412,26 @@ impl Server {
         self.process
             .as_mut()
             .with_context(|| format!("server {id} does not run"))
+    }
+
+    /// The process id, if the server is started.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Process::id)
+    }
+
+    /// Sends a signal to the server. After SIGSTOP, this waits until all threads have stopped: on a busy machine they can
+    /// run for long enough to acknowledge a write.
+    ///
+    /// # Errors
+    /// Fails if the server is not started, or exits instead of stopping.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        let process = self.process.as_ref().context("the server is not started")?;
+        if signal != Signal::STOP {
+            return process.signal(signal);
+        }
+        ensure!(process.pause()?, "the server has exited");
+        Ok(())
     }
 
     /// Whether the server was started and has not been stopped by the test.
@@ -414,25 +508,60 @@ impl Server {
     /// Fails if the server exits or does not serve within `limit`, with the end of its log in the message.
     pub fn wait_serving(&mut self, limit: Duration) -> Result<String> {
         let address = self.client_address();
-        let log = self.log_path();
+        self.wait_while_running(limit, || four_letter::mode(address))
+    }
+
+    /// Fetches Quorate's status page as untyped JSON. While the server loads its data, the page is an error report.
+    ///
+    /// # Errors
+    /// Fails if the admin port is unreachable or the response is not JSON.
+    pub fn status_json(&self) -> Result<Value> {
+        status_json(self.admin_address())
+    }
+
+    /// Waits until Quorate's status page says that it serves clients, and returns the page. Unlike
+    /// [`Server::wait_serving`], this needs no four-letter word, and leaves the client port's metrics unchanged.
+    ///
+    /// # Errors
+    /// As [`Server::wait_serving`].
+    pub fn wait_serving_status(&mut self, limit: Duration) -> Result<Value> {
+        let address = self.admin_address();
+        self.wait_while_running(limit, || {
+            let status = status_json(address)?;
+            ensure!(status.get("serving") == Some(&true.into()), "{status}");
+            Ok(status)
+        })
+    }
+
+    /// Polls `check` until it succeeds. Fails at once if the process exits.
+    fn wait_while_running<T>(
+        &mut self,
+        limit: Duration,
+        check: impl Fn() -> Result<T>,
+    ) -> Result<T> {
+        let (id, log) = (self.id, self.log_path());
         let process = self.process()?;
         let waited = wait_for("a server that serves", limit, || {
             if let Ok(Some(status)) = process.ended() {
-                // Stop waiting at once if the process has exited.
                 return Ok(Err(status));
             }
-            four_letter::mode(address)
-                .map(Ok)
-                .map_err(|error| error.to_string())
+            check().map(Ok).map_err(|error| error.to_string())
         });
         match waited {
-            Ok(Ok(mode)) => Ok(mode),
-            Ok(Err(status)) => bail!("server {} ended with {status}: {}", self.id, tail(&log)),
-            Err(error) => Err(error.context(format!("server {}: {}", self.id, tail(&log)))),
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(status)) => bail!("server {id} ended with {status}: {}", shell::log_tail(&log)),
+            Err(error) => Err(error.context(format!("server {id}: {}", shell::log_tail(&log)))),
         }
     }
 }
 
-fn tail(log: &Path) -> String {
-    shell::log_tail(log)
+fn status_json(admin: SocketAddr) -> Result<Value> {
+    let response = plain_http::send(admin, "GET /v1/status", STATUS_TIMEOUT)?;
+    Ok(serde_json::from_str(&response.body)?)
+}
+
+/// Wraps `command` as `sh -c SCRIPT sh COMMAND..`, with a script that sets the limit of open files.
+fn with_open_files_max(max: u32, command: &Command) -> Command {
+    let script = format!("ulimit -n {max}; exec \"$@\"");
+    shell::through("/bin/sh", "-c", &shell::through(&script, "sh", command))
 }

@@ -8,27 +8,21 @@ use std::sync::Arc;
 
 use quorate_server::admin::{AdminRoute, ROUTES};
 use quorate_settings::PageLogin;
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::connection::{self, Stream};
 use quorate_testkit::pki::{Authority, client_config};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::ClientConfig;
 use zk_wire::client::Request;
 use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
-use crate::process::{Server, TIMEOUT, ask, metric, page, wait_for, word};
-use crate::raw_client::{Client, Stream};
+use crate::process::{Server, TIMEOUT, ask, metric, page, standalone, wait_for, word};
 
 /// The `zoo.cfg` line that makes `super:pw` the superuser.
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
 /// The digest identity of `boss:pw`.
 const BOSS_ID: &str = "boss:Dj81ZYb3gmLJ6Y2x1IJVM0cwkhQ=";
-
-fn start(lines: &str) -> (Server, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::alone(dir.path(), lines);
-    (server, dir)
-}
 
 /// Writes a certificate and its CA. Returns the `zoo.cfg` lines for HTTPS, and a client config that trusts the CA.
 fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
@@ -57,11 +51,7 @@ fn transports(server: &Server, trusted: &Arc<ClientConfig>) -> [AdminTransport; 
     };
     let (plain, trusted) = (connect.clone(), trusted.clone());
     let http = move || Box::new(plain()) as Box<dyn Stream>;
-    let https = move || {
-        let name = ServerName::try_from("127.0.0.1").unwrap();
-        let tls = ClientConnection::new(trusted.clone(), name).unwrap();
-        Box::new(StreamOwned::new(tls, connect())) as Box<dyn Stream>
-    };
+    let https = move || connection::tls(connect(), trusted.clone(), "127.0.0.1").unwrap();
     [("http", Box::new(http)), ("https", Box::new(https))]
 }
 
@@ -95,7 +85,7 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
             perms: perms::ALL,
             id: Id::new("digest", BOSS_ID),
         };
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         let named = Request::SetAcl {
             path: "/".into(),
             acl: Some(vec![boss, Acl::world(perms::ALL)]),
@@ -140,8 +130,8 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
 
 #[test]
 fn snapshot_download_is_denied_to_unknown_digest_user_and_allowed_to_superuser() {
-    let (server, _dir) = start(SUPER);
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone(SUPER);
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"treasure", 0).unwrap().error, 0);
     for (login, status) in [
         ("digest made:up", 403),
@@ -172,7 +162,7 @@ fn ask_lossy(server: &Server, method: &str, path: &str, line: &str) -> String {
 
 #[test]
 fn cross_origin_request_cannot_reconfigure_or_read() {
-    let (server, _dir) = start("");
+    let (server, _dir) = standalone("");
     for (lines, status, names) in [
         (
             "Content-Type: text/plain\r\nOrigin: http://evil.example",
@@ -214,7 +204,7 @@ fn admin_output_status_and_log_contain_no_secret() {
          my.clientSecret=hunter2\nquorate.settings.revision=one\n\
          authProvider.x=-Dpassword=hunter2\n"
     );
-    let (server, dir) = start(&lines);
+    let (server, dir) = standalone(&lines);
     let shown = |text: String| {
         let found = SECRETS.iter().find(|secret| text.contains(**secret));
         assert!(found.is_none(), "{found:?} in {text}");
@@ -267,10 +257,10 @@ fn admin_output_status_and_log_contain_no_secret() {
 
 #[test]
 fn stalled_snapshot_downloads_are_capped_and_time_out() {
-    let (server, _dir) = start(&format!(
+    let (server, _dir) = standalone(&format!(
         "{SUPER}admin.rateLimiterIntervalInMS=0\nadmin.idleTimeout=4000\njute.maxbuffer=20000000\n"
     ));
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     // The znode is larger than the socket buffers, so a download that is not read stalls.
     assert_eq!(
         client

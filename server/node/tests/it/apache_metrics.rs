@@ -2,19 +2,20 @@
 //! applicable to Quorate.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorate_observability::metrics::INACTIVE_METRICS;
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{self, Role};
+use quorate_testkit::peers::server::Ports;
 use rustix::process::Signal;
 use zk_wire::client::Request;
 
-use crate::ensemble::{configs, leader_of};
+use crate::ensemble::{configs, leader_of, start_all};
 use crate::metrics::MetricsScrape;
-use crate::process::{Server, TIMEOUT, ask, free_ports, metric, wait_for, word, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, TIMEOUT, ask, free_ports, metric, wait_for, word};
 
 /// Metrics that change under a normal workload with server restarts.
 const UNDER_WORKLOAD: &[&str] = &[
@@ -298,36 +299,34 @@ fn get(path: &str, watch: bool) -> Request {
     }
 }
 
-fn call_ok(client: &mut Client, request: &Request) {
+fn call_ok(client: &mut Connection, request: &Request) {
     assert_eq!(client.call(request).unwrap().error, 0, "{request:?}");
 }
 
 /// Configures three voters, an observer, and a fifth server that is missing from the others' member lists.
 fn five_configs(dir: &Path, lines: &str) -> Vec<PathBuf> {
-    let ports: [u16; 20] = free_ports();
-    let rows: Vec<&[u16]> = ports.chunks_exact(4).collect();
-    let mut members = String::new();
-    let mut all = Vec::new();
-    for (n, row) in (1..).zip(&rows) {
-        let role = if n == 4 { ":observer" } else { "" };
-        writeln!(members, "server.{n}=127.0.0.1:{}:{}{role}", row[2], row[3]).unwrap();
-        if n == 4 {
-            all = vec![members.clone(); 4];
+    let ports = [(); 5].map(|()| Ports::free().unwrap());
+    let role = |id| {
+        if id == 4 {
+            Role::Observer
+        } else {
+            Role::Implicit
         }
-    }
-    all.push(members);
-    let configs = (1..).zip(all.iter().zip(&rows)).map(|(n, (members, row))| {
-        let home = dir.join(format!("s{n}"));
-        let own = if n == 4 { "peerType=observer\n" } else { "" };
-        let config = write_config(&home, row[0], row[1], &format!("{members}{own}{lines}"));
-        std::fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
-        config
-    });
-    configs.collect()
+    };
+    let line =
+        |(id, ports): (u8, Ports)| format!("{}\n", ports.member_line(id).with_role(role(id)));
+    let members: Vec<String> = (1..).zip(ports).map(line).collect();
+    let write = |(id, ports): (u8, Ports)| {
+        let members = members[..usize::from(id.max(4))].concat();
+        let own = if id == 4 { "peerType=observer\n" } else { "" };
+        let home = dir.join(format!("s{id}"));
+        config::write_member(&home, id, ports, &format!("{members}{own}{lines}")).unwrap()
+    };
+    (1..).zip(ports).map(write).collect()
 }
 
 /// Sets and triggers a watch for each event type.
-fn watch_and_change(client: &mut Client) {
+fn watch_and_change(client: &mut Connection) {
     let exists = |path: &str| Request::Exists {
         path: path.into(),
         watch: true,
@@ -351,7 +350,7 @@ fn watch_and_change(client: &mut Client) {
 }
 
 /// Puts a hard quota on `/q`, and makes a write that exceeds it.
-fn use_up_a_quota(client: &mut Client) {
+fn use_up_a_quota(client: &mut Connection) {
     assert_eq!(client.create("/q", b"full", 0).unwrap().error, 0);
     let limits = b"count=1,bytes=9=;byteHardLimit=9;countHardLimit=1";
     let quota = "/zookeeper/quota/q";
@@ -374,13 +373,10 @@ fn ensemble_workload_changes_expected_metrics() {
              localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n"
         ),
     );
-    let mut servers: Vec<Server> = configs[..4].iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs[..4]);
     let leader_index = leader_of(&servers[..3]);
     let [one, other] = [(leader_index + 1) % 3, (leader_index + 2) % 3];
-    let mut client = Client::connect(&servers[one].client, None).unwrap();
+    let mut client = Connection::connect(&servers[one].client, None).unwrap();
     // Creating an ephemeral znode upgrades the local session to a global one.
     assert_eq!(client.create("/e", b"v", 1).unwrap().error, 0);
     watch_and_change(&mut client);
@@ -395,10 +391,10 @@ fn ensemble_workload_changes_expected_metrics() {
     // This watch is never triggered, so the watch gauges stay above zero.
     call_ok(&mut client, &get("/e", true));
     // Open a session that stays local, and another that moves to a second follower and is closed there.
-    let _local = Client::connect(&servers[leader_index].client, None).unwrap();
-    let mut second = Client::connect(&servers[one].client, None).unwrap();
+    let _local = Connection::connect(&servers[leader_index].client, None).unwrap();
+    let mut second = Connection::connect(&servers[one].client, None).unwrap();
     assert_eq!(second.create("/e2", b"v", 1).unwrap().error, 0);
-    let mut again = Client::connect(&servers[other].client, Some(&second.session)).unwrap();
+    let mut again = Connection::connect(&servers[other].client, Some(&second.session)).unwrap();
     call_ok(&mut again, &Request::CloseSession);
     let mut joiner = Server::start(&configs[4]);
     joiner.wait_serving();
@@ -461,9 +457,9 @@ fn stall_requests(servers: &[Server], expected: &str) -> ChangedMetrics {
     let end = Instant::now() + TIMEOUT;
     while !seen.0.contains(expected) {
         assert!(Instant::now() < end, "nothing moves {expected}");
-        let mut first = Client::connect(&leader.client, None).unwrap();
+        let mut first = Connection::connect(&leader.client, None).unwrap();
         first.create("/a", b"v", 0).unwrap();
-        let mut last = Client::connect(&leader.client, None).unwrap();
+        let mut last = Connection::connect(&leader.client, None).unwrap();
         let waited = metric(leader, "request_throttle_wait_count");
         signal_followers(servers, Signal::STOP);
         let sync = Request::Sync {
@@ -494,7 +490,7 @@ fn requests_stalled_by_paused_followers_change_stale_and_throttle_metrics() {
     let mut seen = stall_requests(&servers, "stale_requests");
     seen.all(&[&servers[0]], &["request_throttle_queue_time_ms"]);
     // Reset the statistics and delay the only write, so that `min_latency` is above zero.
-    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    let mut client = Connection::connect(&servers[0].client, None).unwrap();
     signal_followers(&servers, Signal::STOP);
     word(&servers[0].client, "srst");
     client.send(&set("/a")).unwrap();
@@ -509,7 +505,7 @@ fn dropped_requests_and_replies_to_closed_connections_change_stale_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let servers = throttled(dir.path(), "");
     let mut seen = stall_requests(&servers, "stale_requests_dropped");
-    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    let mut client = Connection::connect(&servers[0].client, None).unwrap();
     signal_followers(&servers, Signal::STOP);
     client.send(&set("/a")).unwrap();
     wait_for("a write under way", || {
@@ -529,7 +525,7 @@ fn standalone_client_activity_changes_auth_and_connection_metrics() {
                  maxSessionTimeout=1000\n";
     let server = Server::alone(&dir.path().join("a"), lines);
     for (name, is_accepted) in [("orders", true), ("", true), ("invoices", false)] {
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         let auth = Request::Auth {
             scheme: Some("ensemble".into()),
             auth: Some(Bytes::from_static(name.as_bytes())),
@@ -555,7 +551,7 @@ fn standalone_client_activity_changes_auth_and_connection_metrics() {
     let mut seen = ChangedMetrics::default();
     wait_for("a chance to be dropped", || {
         // The throttle refuses most of these connections, which raises the drop probability.
-        drop(Client::connect(&slow.client, None));
+        drop(Connection::connect(&slow.client, None));
         seen.0.extend(nonzero_metrics(&slow));
         seen.0.contains("connection_drop_probability").then_some(())
     });
@@ -565,13 +561,7 @@ fn standalone_client_activity_changes_auth_and_connection_metrics() {
 #[test]
 fn every_served_apache_metric_is_tested_or_listed_as_inactive() {
     let dir = tempfile::tempdir().unwrap();
-    let mut servers: Vec<Server> = configs(dir.path())
-        .iter()
-        .map(|c| Server::start(c))
-        .collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let servers = start_all(&configs(dir.path()));
     let shown = MetricsScrape::by(&servers[leader_of(&servers)]);
     let names = shown.types.keys().map(String::as_str);
     let served: BTreeSet<&str> = names.filter(|name| !name.starts_with("zk_")).collect();

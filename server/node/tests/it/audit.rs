@@ -3,8 +3,9 @@
 
 use std::path::Path;
 
+use quorate_testkit::peers::Connection;
+
 use crate::process::{Server, ask, free_ports, metric, run_refused, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// The digest of `super:pw`.
 const SUPER: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
@@ -37,7 +38,7 @@ fn audit_file_records_server_start_stop_and_successful_and_failed_creates() {
     let file = dir.path().join("audit.log");
     let mut server = Server::start(&config(dir.path(), &file));
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 1).unwrap().error, 0);
     assert_eq!(client.create("/a", b"", 0).unwrap().error, -110);
     assert_eq!(client.create("/a\n\tx", b"", 0).unwrap().error, -8);
@@ -110,7 +111,7 @@ fn full_audit_disk_drops_lines_without_failing_requests() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Server::start(&config(dir.path(), Path::new("/dev/full")));
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     wait_for("the lost lines", || {
         (metric(&server, "zk_audit_lines_lost_total") >= 2).then_some(())
@@ -147,7 +148,7 @@ fn newlines_and_tabs_in_login_cannot_inject_lines_or_fields_into_audit_or_server
     );
     let server = Server::alone(dir.path(), &lines);
     for scheme in ["digest", "ensemble", "\nforged\tforged"] {
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         let (scheme, auth) = (
             Some(scheme.to_owned()),
             Some("a\nforged\tforged=1:pw".into()),

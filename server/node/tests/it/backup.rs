@@ -4,13 +4,15 @@ use std::path::Path;
 use std::process::{Child, Command, Output};
 
 use jiff::Timestamp;
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{self, MemberLine};
+use quorate_testkit::peers::server::Ports;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use zk_wire::client::Request;
 
 use crate::ensemble::{configs, start_all, stop_all, wait_restart_snapshots};
 use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// A backup agent process that is killed on drop.
 pub(crate) struct Agent(Child);
@@ -43,7 +45,7 @@ pub(crate) fn body(answer: &str) -> Value {
 
 /// Creates a znode for each number in `names`, in a new session that it then closes.
 fn write(server: &Server, names: std::ops::Range<u32>) {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for name in names {
         let path = format!("/node-{name}");
         assert_eq!(client.create(&path, b"some data", 0).unwrap().error, 0);
@@ -209,8 +211,9 @@ fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
 /// Starts server 1 in `home` as the only voter of a forced membership.
 fn start_forced(home: &Path) -> Server {
     let [client, admin, quorum, election] = free_ports();
+    let member = MemberLine::new(1, quorum, election);
     let lines = format!(
-        "standaloneEnabled=false\nserver.1=127.0.0.1:{quorum}:{election}\n\
+        "standaloneEnabled=false\n{member}\n\
          quorate.members.file={}\nquorate.members.version=1000100000000\n",
         home.join("data/members").display()
     );
@@ -347,13 +350,10 @@ fn non_streaming_snapshot_is_on_disk_when_response_arrives() {
 
 /// Configures the only voter of the ensemble `orders`, and returns the path of its `zoo.cfg`.
 fn one_voter(home: &Path) -> std::path::PathBuf {
-    let [client, admin, quorum, election] = free_ports();
-    let lines = format!(
-        "standaloneEnabled=false\nquorate.ensembleId=orders\nserver.1=127.0.0.1:{quorum}:{election}\n"
-    );
-    let config = write_config(home, client, admin, &lines);
-    std::fs::write(home.join("data/myid"), "1\n").unwrap();
-    config
+    let ports = Ports::free().unwrap();
+    let member = ports.member_line(1);
+    let lines = format!("standaloneEnabled=false\nquorate.ensembleId=orders\n{member}\n");
+    config::write_member(home, 1, ports, &lines).unwrap()
 }
 
 #[test]
@@ -425,10 +425,7 @@ fn sync_from_leader_replaces_restored_bootstrap_state() {
     let configs = crate::ensemble::configs(dir.path());
     let data = configs[2].with_file_name("data");
     restore(from.to_str().unwrap(), &data, &["--bootstrap"]);
-    let mut servers: Vec<Server> = configs.iter().map(|config| Server::start(config)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let servers = start_all(&configs);
     write(&servers[0], 7..9);
     crate::ensemble::wait_equal(&servers);
     wait_for("the end of the restored state", || {

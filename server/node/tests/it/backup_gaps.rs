@@ -5,14 +5,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{self, Role};
 use serde_json::Value;
 use tempfile::TempDir;
 use zk_wire::client::Request;
 
 use crate::backup::{Agent, body, done, restore};
 use crate::ensemble::{leader_of, start_all, stop_all, wait_equal, wait_restart_snapshots};
-use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, ask, free_ports, quorate, wait_for};
 
 /// This many writes of `VALUE_LEN` bytes exceed the transactions that a leader keeps in memory.
 const BURST: usize = 200;
@@ -50,24 +51,15 @@ impl BackedUp {
 
 impl Ensemble {
     /// Starts all servers but the last, which has `role`. There are three voters.
-    fn start(role: &str, lines: &str) -> Self {
-        let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports::<16>());
-        let count = if role == "observer" { 4 } else { 3 };
-        let rows = || (1..=count).zip(ports.chunks_exact(4));
-        let member = |(n, p): (u8, &[u16])| {
-            let role = if n == count { role } else { "participant" };
-            format!("server.{n}=127.0.0.1:{}:{}:{role}", p[2], p[3])
-        };
-        let members = rows().map(member).collect::<Vec<_>>().join("\n");
-        let config = |(n, p): (u8, &[u16])| {
-            let home = dir.path().join(format!("s{n}"));
-            let config = write_config(&home, p[0], p[1], &format!("{lines}{members}\n"));
-            std::fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
-            config
-        };
-        let configs: Vec<PathBuf> = rows().map(config).collect();
+    fn start(role: Role, lines: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut roles = vec![Role::Participant; 3];
+        if role == Role::Observer {
+            roles.push(role);
+        }
+        let configs = config::write_ensemble(dir.path(), &roles, lines).unwrap();
         let others = start_all(configs.split_last().unwrap().1);
-        let mut client = Client::connect(&others[0].client, None).unwrap();
+        let mut client = Connection::connect(&others[0].client, None).unwrap();
         assert_eq!(client.create("/n", b"", 0).unwrap().error, 0);
         Self {
             others,
@@ -108,7 +100,7 @@ impl Ensemble {
 
     /// Overwrites one znode until `is_done` returns true for the number of writes.
     fn write_until(&self, is_done: impl Fn(usize) -> bool) {
-        let mut client = Client::connect(&self.others[0].client, None).unwrap();
+        let mut client = Connection::connect(&self.others[0].client, None).unwrap();
         let request = Request::SetData {
             path: "/n".into(),
             data: Some(Bytes::from(vec![b'x'; VALUE_LEN])),
@@ -141,7 +133,7 @@ impl Ensemble {
 
 #[test]
 fn server_that_returns_under_writes_leaves_no_gap_in_its_backup() {
-    for role in ["observer", "participant"] {
+    for role in [Role::Observer, Role::Participant] {
         let ensemble = Ensemble::start(role, "");
         ensemble.back_up_and_leave();
         let moment = ensemble.write_burst();
@@ -163,7 +155,7 @@ fn server_that_returns_under_writes_leaves_no_gap_in_its_backup() {
 
 #[test]
 fn restarts_of_the_voters_while_the_observer_is_absent_leave_no_gap() {
-    let mut ensemble = Ensemble::start("observer", "");
+    let mut ensemble = Ensemble::start(Role::Observer, "");
     ensemble.back_up_and_leave();
     let moment = ensemble.write_burst();
     // The second start recovers from the snapshot of the first, and has no transactions in memory.
@@ -181,7 +173,7 @@ fn restarts_of_the_voters_while_the_observer_is_absent_leave_no_gap() {
 
 #[test]
 fn period_that_the_leader_has_purged_is_reported_as_a_gap() {
-    let ensemble = Ensemble::start("observer", "snapCount=20\nautopurge.purgeInterval=1\n");
+    let ensemble = Ensemble::start(Role::Observer, "snapCount=20\nautopurge.purgeInterval=1\n");
     ensemble.back_up_and_leave();
     let (at, _) = ensemble.write_burst();
     let leader = &ensemble.configs[leader_of(&ensemble.others)];

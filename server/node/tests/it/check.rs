@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
+use quorate_testkit::peers::Connection;
+
 use crate::process::{Server, free_ports, quorate, write_config};
-use crate::raw_client::Client;
 
 fn check(dir: &Path) -> (bool, String) {
     let output = quorate()
@@ -58,7 +59,7 @@ fn check_lists_settings_hides_passwords_and_creates_no_file() {
 fn check_blocks_on_a_log_without_a_snapshot_until_its_advice_is_followed() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), "");
-    Client::connect(&server.client, None)
+    Connection::connect(&server.client, None)
         .unwrap()
         .create("/a", b"", 0)
         .unwrap();

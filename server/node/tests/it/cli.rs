@@ -11,7 +11,9 @@ use zk_client::{Client, ConnectString, CreateMode, Options, State, WatchSelector
 use zk_wire::client::ErrorCode;
 use zk_wire::{Acl, Id};
 
-use crate::process::{Server, TIMEOUT, free_ports, metric, quorate, wait_for, write_config};
+use crate::process::{
+    Server, TIMEOUT, free_ports, metric, quorate, standalone, wait_for, write_config,
+};
 
 fn options(server: &str) -> Options {
     Options {
@@ -136,15 +138,6 @@ fn control_characters_in_znodes_are_escaped_on_terminal_but_not_in_pipe() {
     }
 }
 
-/// Starts a standalone server in a new temporary directory.
-pub(crate) fn alone() -> (Server, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let [client_port, admin] = free_ports();
-    let mut server = Server::start(&write_config(dir.path(), client_port, admin, ""));
-    server.wait_serving();
-    (server, dir)
-}
-
 /// Runs `quorate cli` with `command`, and `typed` as its input. Returns the exit code, stdout and stderr.
 pub(crate) fn cli(server: &Server, command: &[&str], typed: &str) -> (Option<i32>, String, String) {
     let mut child = quorate()
@@ -165,7 +158,7 @@ pub(crate) fn cli(server: &Server, command: &[&str], typed: &str) -> (Option<i32
 
 #[test]
 fn one_command_prints_its_result_on_standard_output_and_leaves_no_session() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let (code, out, errors) = cli(&server, &["create", "-e", "/mine"], "");
     assert_eq!((code, &*out, &*errors), (Some(0), "Created /mine\n", ""));
     let (code, _, errors) = cli(&server, &["get", "/mine"], "");
@@ -174,7 +167,7 @@ fn one_command_prints_its_result_on_standard_output_and_leaves_no_session() {
 
 #[test]
 fn invalid_number_or_base64_is_reported_and_script_continues() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let typed = "create /a x\nset -v many /a y\nset -b /a ###\nget /a\n";
     let (code, out, errors) = cli(&server, &[], typed);
     assert_eq!(code, Some(0), "{out}{errors}");
@@ -186,7 +179,7 @@ fn invalid_number_or_base64_is_reported_and_script_continues() {
 
 #[test]
 fn exit_ends_the_shell_like_quit() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let (code, out, errors) = cli(&server, &[], "create /a\nexit\ncreate /b\n");
     assert_eq!(code, Some(0), "{errors}");
     assert!(out.ends_with("Created /a\n"), "{out}");
@@ -194,7 +187,7 @@ fn exit_ends_the_shell_like_quit() {
 
 #[test]
 fn recursive_set_acl_prints_no_auth_for_each_denied_node() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let typed = "create /r\ncreate /r/a x world:anyone:r\ncreate /r/b\n\
                  create /r/c x world:anyone:r\n";
     assert_eq!(cli(&server, &[], typed).0, Some(0));
@@ -211,7 +204,7 @@ fn recursive_set_acl_prints_no_auth_for_each_denied_node() {
 
 #[test]
 fn delete_with_legacy_positional_version_checks_version() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     assert_eq!(cli(&server, &["create", "/v"], "").0, Some(0));
     assert_eq!(cli(&server, &["delete", "/v", "7"], "").0, Some(1));
     assert_eq!(cli(&server, &["get", "/v"], "").0, Some(0));
@@ -351,7 +344,7 @@ fn tls_settings_of_zkcli_apply_from_the_variable_and_from_the_file() {
 
 #[test]
 fn common_mistakes_get_a_hint_on_a_terminal_and_zkclis_output_in_a_pipe() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     cli(&server, &["create", "-p", "/a/b/c", "x"], "");
     assert_eq!(
         cli(&server, &["ls", "-R", "/a"], "").1,
@@ -384,7 +377,7 @@ fn help_of_a_command_needs_no_server() {
 
 #[test]
 fn watch_prints_the_changes_of_a_subtree_until_it_is_interrupted() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     for (options, root, expected) in [
         (&[][..], "/text", "NodeCreated /text/"),
         (&["--json"], "/json", r#""path":"/json/"#),

@@ -3,15 +3,14 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
+use quorate_testkit::peers::Connection;
 use quorate_testkit::pki::Authority;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::ensemble::{configs, leader_of};
 use crate::process::{Server, TIMEOUT, free_ports, metric, page, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// The server's limit of open files: enough for normal operation, but fewer than the connections that the test opens.
 const FILES: u32 = 200;
@@ -19,12 +18,8 @@ const FILES: u32 = 200;
 /// Number of idle connections that the test opens to each port.
 const FLOOD_SIZE: usize = 220;
 
-/// The server, in a shell that sets its limit of open files.
-fn with_few_files() -> Command {
-    let mut command = Command::new("/bin/sh");
-    let script = format!("ulimit -n {FILES}; exec \"$0\" \"$@\"");
-    command.args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]);
-    command
+fn start_with_few_files(config: &Path) -> Server {
+    Server::start_adjusted(config, |peer| peer.open_files_max = Some(FILES))
 }
 
 /// Opens up to `FLOOD_SIZE` connections that send nothing. Stops at the first failure to connect.
@@ -51,7 +46,7 @@ fn snapshots(config: &Path) -> usize {
 }
 
 /// Writes until the server has written a snapshot.
-fn write_for_a_snapshot(client: &mut Client, config: &Path, what: &str) {
+fn write_for_a_snapshot(client: &mut Connection, config: &Path, what: &str) {
     let before = snapshots(config);
     wait_for(what, || {
         for _ in 0..10 {
@@ -101,14 +96,14 @@ fn connection_flood_on_any_port_blocks_no_writes_snapshots_probes_or_peers() {
     setrlimit(Resource::Nofile, all).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let configs = configs_with_all_ports(dir.path());
-    let start = |config: &PathBuf| Server::start_by(with_few_files(), config);
+    let start = |config: &PathBuf| start_with_few_files(config);
     let mut servers: Vec<Server> = configs.iter().map(start).collect();
     for server in &mut servers {
         server.wait_serving();
     }
     let leader = leader_of(&servers);
     let follower = (leader + 1) % 3;
-    let mut client = Client::connect(&servers[leader].client, None).unwrap();
+    let mut client = Connection::connect(&servers[leader].client, None).unwrap();
     let own_line = format!("server.{}=", leader + 1);
     let mut floods = Vec::new();
     for (at, key, n) in [
@@ -125,7 +120,7 @@ fn connection_flood_on_any_port_blocks_no_writes_snapshots_probes_or_peers() {
         for server in &servers {
             assert!(page(&server.admin, "/livez").contains("200 OK"), "{key}");
         }
-        let another = Client::connect(&servers[at].client, None);
+        let another = Connection::connect(&servers[at].client, None);
         assert!(another.is_ok_and(|client| !client.refused()), "{key}");
     }
     // A restarted server must be able to rejoin while the leader's quorum and election ports are flooded.
@@ -157,14 +152,14 @@ fn client_with_slow_handshake_gets_session_despite_flood_of_later_connections() 
     let [client, admin] = free_ports();
     let lines = "maxClientCnxns=0\nnio.sessionlessCnxnTimeout=60000\n";
     let config = write_config(dir.path(), client, admin, lines);
-    let mut server = Server::start_by(with_few_files(), &config);
+    let mut server = start_with_few_files(&config);
     server.wait_serving();
     let slow = TcpStream::connect(&server.client).unwrap();
     let _flood = flood(client);
     // Connections are accepted in order, so the server has accepted the whole flood before this session.
-    assert!(!Client::connect(&server.client, None).unwrap().refused());
+    assert!(!Connection::connect(&server.client, None).unwrap().refused());
     assert!(crate::limits::reached(&server, "descriptors") > 100);
-    let slow = Client::open(slow.try_clone().unwrap(), Box::new(slow), None);
+    let slow = Connection::open(Box::new(slow), None);
     assert!(!slow.unwrap().refused());
 }
 
@@ -185,10 +180,7 @@ fn is_disconnect(error: ErrorKind) -> bool {
 #[test]
 fn idle_admin_connection_times_out_but_event_stream_stays_open() {
     let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let config = write_config(dir.path(), client, admin, "admin.idleTimeout=300\n");
-    let mut server = Server::start(&config);
-    server.wait_serving();
+    let server = Server::alone(dir.path(), "admin.idleTimeout=300\n");
     let connect = || TcpStream::connect(&server.admin).unwrap();
     for (said, answer) in [
         ("", ""),
@@ -237,11 +229,8 @@ fn idle_admin_connection_times_out_but_event_stream_stays_open() {
 #[test]
 fn rejected_connections_are_logged_as_summary() {
     let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let config = write_config(dir.path(), client, admin, "maxClientCnxns=1\n");
-    let mut server = Server::start(&config);
-    server.wait_serving();
-    let _only = Client::connect(&server.client, None).unwrap();
+    let server = Server::alone(dir.path(), "maxClientCnxns=1\n");
+    let _only = Connection::connect(&server.client, None).unwrap();
     for _ in 0..3000 {
         drop(TcpStream::connect(&server.client).unwrap());
     }

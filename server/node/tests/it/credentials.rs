@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
 use quorate_testkit::pki::Authority;
 use serde_json::json;
 use sha1::{Digest, Sha1};
@@ -19,7 +20,6 @@ use crate::ensemble::{configs, start_all};
 use crate::process::{
     Server, ask, free_ports, page, quorate, run_refused, wait_for, word, write_config,
 };
-use crate::raw_client::Client;
 use crate::reload::Setup;
 
 /// The setting that names the JAAS file with the SASL users.
@@ -35,8 +35,8 @@ fn digest(login: &str) -> String {
 }
 
 /// Connects and authenticates with the scheme `digest`.
-fn log_in(server: &Server, login: &str) -> Client {
-    let mut client = Client::connect(&server.client, None).unwrap();
+fn log_in(server: &Server, login: &str) -> Connection {
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let request = Request::Auth {
         scheme: Some("digest".into()),
         auth: Some(Bytes::copy_from_slice(login.as_bytes())),
@@ -46,7 +46,7 @@ fn log_in(server: &Server, login: &str) -> Client {
 }
 
 /// Reads `/a`, and returns its data or the error code.
-fn reads(client: &mut Client) -> Result<Bytes, i32> {
+fn reads(client: &mut Connection) -> Result<Bytes, i32> {
     client.get("/a").unwrap()
 }
 
@@ -124,7 +124,7 @@ fn superuser_digests_reload_without_disconnecting_clients() {
 
 /// Whether a SASL login with this user and password succeeds on a new connection.
 fn sasl_succeeds(server: &Server, user: &str, password: &str) -> bool {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let token = Bytes::new();
     let reply = client.call(&Request::Sasl { token }).unwrap();
     let challenge = zk_wire::jute::Reader::unlimited(reply.body).buffer();
@@ -463,7 +463,7 @@ fn try_logins(server: &Server) -> String {
         scheme: Some("nonsense".into()),
         auth: Some(Bytes::from_static(b"hush")),
     };
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_ne!(client.call(&nonsense).unwrap().error, 0);
     let mut seen = String::new();
     for login in [

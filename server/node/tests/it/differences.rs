@@ -8,18 +8,19 @@ use std::io::Write;
 use std::net::TcpStream;
 
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::connection::{read_frame, write_frame};
 use zk_wire::Zxid;
 use zk_wire::client::{ConnectRequest, Request};
 
 use crate::process::{Server, wait_for};
-use crate::raw_client::{Client, read_frame, write_frame};
 
 #[test]
 fn large_request_reserves_budget_before_its_body_arrives() {
     let dir = tempfile::tempdir().unwrap();
     let limits = "largeRequestThreshold=1000\nlargeRequestMaxBytes=1500\n";
     let server = Server::alone(dir.path(), limits);
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     let set = Request::SetData {
         path: "/a".into(),
@@ -40,7 +41,7 @@ fn large_request_reserves_budget_before_its_body_arrives() {
     read_frame(&mut half).unwrap();
     half.write_all(&1200_i32.to_be_bytes()).unwrap();
     // The write still succeeds until the server has read the length prefix and reserved the budget.
-    let is_taken = || Client::connect(&server.client, None)?.call(&set);
+    let is_taken = || Connection::connect(&server.client, None)?.call(&set);
     wait_for("a refusal", || is_taken().is_err().then_some(()));
     drop(half);
     wait_for("room", || is_taken().ok());

@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
 use zk_wire::client::Request;
 
 use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::process::{Server, run_refused, wait_for};
-use crate::raw_client::Client;
 
 /// Commits three transactions: the opening of a session, a create, and the closing of the session.
 fn write(server: &Server, path: &str, data: &[u8]) {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create(path, data, 0).unwrap().error, 0);
     assert_eq!(client.call(&Request::CloseSession).unwrap().error, 0);
 }
@@ -51,7 +51,7 @@ fn diverge(configs: &[PathBuf]) -> (usize, Vec<Server>) {
 
 /// Returns the data of `/a` on this server.
 fn data(server: &Server) -> String {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let data = client.get("/a").unwrap().unwrap();
     String::from_utf8(data.to_vec()).unwrap()
 }

@@ -6,13 +6,13 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
+use quorate_testkit::peers::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use zk_wire::Acl;
 use zk_wire::client::Request;
 
 use crate::process::{Server, free_ports, quorate, wait_for};
-use crate::raw_client::Client;
 
 /// A running server with a znode above the default size limit, and a root that nobody may write to.
 struct Production {
@@ -25,7 +25,7 @@ impl Production {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("scratch")).unwrap();
         let server = Server::alone(dir.path(), "jute.maxbuffer=4000000\n");
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(client.create("/orders", b"some data", 0).unwrap().error, 0);
         let large = vec![0; 3_000_000];
         assert_eq!(client.create("/large", &large, 0).unwrap().error, 0);
@@ -152,7 +152,7 @@ fn restore_drill_with_keep_serves_writable_copy_without_changing_source_server()
         "{text}"
     );
 
-    let mut client = Client::connect(&address, None).unwrap();
+    let mut client = Connection::connect(&address, None).unwrap();
     assert_eq!(client.get("/orders").unwrap().unwrap(), &b"some data"[..]);
     assert_eq!(client.create("/orders/test", b"", 0).unwrap().error, 0);
     assert_ne!(client.create("/no", b"", 0).unwrap().error, 0, "ACLs apply");
@@ -188,7 +188,7 @@ fn directory_without_its_newest_log_fails_a_drill_and_is_restored_only_up_to_a_n
     let dir = tempfile::tempdir().unwrap();
     for path in ["/kept", "/lost"] {
         let server = Server::alone(dir.path(), "");
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(client.create(path, b"", 0).unwrap().error, 0);
         assert!(server.terminate().success());
     }

@@ -2,29 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{self, Role};
+use quorate_testkit::peers::server::Ports;
 use rustix::process::Signal;
 use zk_storage::inspect::snapshots;
 
-use crate::process::{Server, ask, free_ports, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, ask, wait_for};
 
+/// Configures three voters, and returns the paths of their `zoo.cfg`.
 pub(crate) fn configs(dir: &Path) -> Vec<PathBuf> {
-    let ports: [u16; 12] = free_ports();
-    let mut rows = ports.chunks_exact(4);
-    let rows: [&[u16]; 3] = [(); 3].map(|()| rows.next().unwrap());
-    let members: String = (1..)
-        .zip(&rows)
-        .map(|(n, p)| format!("server.{n}=127.0.0.1:{}:{}\n", p[2], p[3]))
-        .collect();
-    (1..)
-        .zip(&rows)
-        .map(|(n, p)| {
-            let home = dir.join(format!("s{n}"));
-            let config = write_config(&home, p[0], p[1], &members);
-            std::fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
-            config
-        })
-        .collect()
+    config::write_ensemble(dir, &[Role::Implicit; 3], "").unwrap()
 }
 
 /// Starts the servers, and waits until all serve clients.
@@ -77,7 +65,7 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     let configs = configs(dir.path());
     let mut servers = start_all(&configs);
     for (n, server) in servers.iter().enumerate() {
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(
             client.create(&format!("/from{n}"), b"v", 0).unwrap().error,
             0
@@ -90,7 +78,7 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     let lost = servers.remove(leader);
     lost.kill();
     let after = wait_for("a write after the leader", || {
-        let mut client = Client::connect(&servers[0].client, None).ok()?;
+        let mut client = Connection::connect(&servers[0].client, None).ok()?;
         client
             .create("/after", b"v", 0)
             .ok()
@@ -109,7 +97,7 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     let servers = start_all(&configs);
     wait_equal(&servers);
     for server in &servers {
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         for path in ["/from0", "/from1", "/from2", "/after"] {
             assert_eq!(client.get(path).unwrap().unwrap(), "v", "{path}");
         }
@@ -158,7 +146,7 @@ fn without_a_quorum_probes_answer_and_sessions_are_refused() {
         (&page["serving"], &page["role"]),
         (&false.into(), &"looking".into())
     );
-    assert!(Client::connect(&server.client, None).is_err());
+    assert!(Connection::connect(&server.client, None).is_err());
     assert!(server.terminate().success());
 }
 
@@ -174,17 +162,12 @@ fn server_with_duplicate_id_is_reported_and_joins_when_first_is_gone() {
     let leader = &servers[leader_of(&servers)];
     assert!(leader.status().unwrap().get("duplicateIds").is_none());
 
-    let [client, admin, quorum, election] = free_ports();
+    let ports = Ports::free().unwrap();
     let text = std::fs::read_to_string(&configs[0]).unwrap();
     let is_other = |line: &&str| line.starts_with("server.1") || line.starts_with("server.2");
     let others: Vec<&str> = text.lines().filter(is_other).collect();
-    let members = format!(
-        "{}\nserver.3=127.0.0.1:{quorum}:{election}\n",
-        others.join("\n")
-    );
-    let home = dir.path().join("clone");
-    let config = write_config(&home, client, admin, &members);
-    std::fs::write(home.join("data/myid"), "3\n").unwrap();
+    let members = format!("{}\n{}\n", others.join("\n"), ports.member_line(3));
+    let config = config::write_member(&dir.path().join("clone"), 3, ports, &members).unwrap();
     let mut clone = Server::start(&config);
     wait_for("the report", || {
         (leader.status()?["duplicateIds"] == serde_json::json!([3])).then_some(())
@@ -205,13 +188,7 @@ fn readiness(server: &Server) -> String {
 
 /// Starts `count` of three voters. Returns the leader and the followers.
 fn start_voters(dir: &Path, count: usize) -> (Server, Vec<Server>) {
-    let mut servers: Vec<Server> = configs(dir)[..count]
-        .iter()
-        .map(|c| Server::start(c))
-        .collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs(dir)[..count]);
     (servers.remove(leader_of(&servers)), servers)
 }
 

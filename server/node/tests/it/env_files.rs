@@ -1,7 +1,8 @@
 //! Tests that JVM flags in the environment, and in the scripts next to `zoo.cfg`, are applied.
 
+use quorate_testkit::peers::Connection;
+
 use crate::process::{Server, free_ports, write_config};
-use crate::raw_client::Client;
 
 #[test]
 fn security_setting_in_apache_env_file_is_applied() {
@@ -12,7 +13,7 @@ fn security_setting_in_apache_env_file_is_applied() {
                     JVMFLAGS=-Dzookeeper.enforce.auth.schemes=digest\r\n";
         std::fs::write(dir.path().join(name), text).unwrap();
         let server = Server::alone(dir.path(), "");
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(client.get("/").unwrap(), Err(-124), "{name}");
         assert!(
             server
@@ -36,7 +37,7 @@ fn security_setting_in_java_or_kafka_env_var_is_applied() {
         let config = write_config(dir.path(), client, admin, "");
         let mut server = Server::start_with(&config, &[(name, flags)]);
         server.wait_serving();
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(client.get("/").unwrap(), Err(-124), "{name}");
     }
 }

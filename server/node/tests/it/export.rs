@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use crate::cli::{alone, cli};
+use crate::cli::cli;
 use crate::ensemble::{configs, start_all};
-use crate::limits::server;
-use crate::process::{Server, metric, quorate, wait_for};
+use crate::process::{Server, metric, quorate, standalone, wait_for};
 
 const HEADER: &str = "{\"format\":\"quorate-export\",\"version\":1}\n";
 
@@ -34,7 +33,7 @@ fn export(server: &Server) -> String {
 
 #[test]
 fn import_writes_nothing_for_a_preview_a_bad_file_or_a_conflict() {
-    let ((server, _dir), file) = (alone(), format!("{HEADER}{NODES}"));
+    let ((server, _dir), file) = (standalone(""), format!("{HEADER}{NODES}"));
     let (passes, said) = import(&server, &["-n"], &file);
     assert!(
         passes && said.contains("new: /r/a/binary\n") && said.contains("4 created"),
@@ -63,7 +62,10 @@ fn import_writes_nothing_for_a_preview_a_bad_file_or_a_conflict() {
 
 #[test]
 fn interrupted_import_is_completed_by_the_same_command() {
-    let ((server, _dir), file) = (server("enforceQuota=true\n"), format!("{HEADER}{NODES}"));
+    let ((server, _dir), file) = (
+        standalone("enforceQuota=true\n"),
+        format!("{HEADER}{NODES}"),
+    );
     cli(&server, &[], "create /r\nsetquota -N 3 /r\n");
     let (passes, said) = import(&server, &[], &file);
     assert!(
@@ -80,7 +82,7 @@ fn interrupted_import_is_completed_by_the_same_command() {
 
 #[test]
 fn file_reads_the_same_with_a_byte_order_mark_crlf_or_utf16() {
-    let ((server, dir), file) = (alone(), format!("{HEADER}{NODES}"));
+    let ((server, dir), file) = (standalone(""), format!("{HEADER}{NODES}"));
     assert!(import(&server, &[], &file).0);
     let saved = format!("\u{feff}{}", file.replace('\n', "\r\n"));
     let wide = |bytes: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(bytes).collect();
@@ -98,7 +100,7 @@ fn file_reads_the_same_with_a_byte_order_mark_crlf_or_utf16() {
 
 #[test]
 fn export_leaves_out_ephemerals_and_keeps_the_earlier_file_if_an_acl_is_masked() {
-    let (server, dir) = alone();
+    let (server, dir) = standalone("");
     let path = dir.path().join("tree");
     let command = format!("export /r {}\n", path.display());
     let (_, _, errors) = cli(
@@ -142,7 +144,7 @@ fn export_leaves_out_ephemerals_and_keeps_the_earlier_file_if_an_acl_is_masked()
 
 #[test]
 fn repeated_import_passes_over_unreadable_znodes_and_changes_no_foreign_acl() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let file = |nodes: &str| format!("{HEADER}{nodes}\n{{\"end\":true}}\n");
     cli(&server, &["create", "/r"], "");
     let child = r#"{"path":"/a","acl":["digest:ann:hash:r"]}"#;
@@ -165,7 +167,7 @@ fn repeated_import_passes_over_unreadable_znodes_and_changes_no_foreign_acl() {
 
 #[test]
 fn repeated_import_accepts_a_masked_acl_and_reports_a_counter_that_it_may_not_raise() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let root = r#"{"path":"/","acl":["world:anyone:cr","digest:ann:aGFzaA==:cdrwa"],"counter":2}"#;
     let file = format!("{HEADER}{root}\n{{\"end\":true}}\n");
     for (options, expected) in [
@@ -185,7 +187,7 @@ fn repeated_import_accepts_a_masked_acl_and_reports_a_counter_that_it_may_not_ra
 
 #[test]
 fn script_cannot_use_the_standard_streams_for_a_file() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let (_, _, errors) = cli(&server, &[], "import /r -\nexport /\n");
     assert_eq!(errors.matches("name a file").count(), 2, "{errors}");
 }
@@ -193,7 +195,7 @@ fn script_cannot_use_the_standard_streams_for_a_file() {
 #[test]
 fn queue_continues_after_an_import_also_below_a_read_only_parent_and_from_a_file_without_counters()
 {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     let fill = "create -s /q/full/item- x\n".repeat(5) + &"create -s -e /q/empty/lock-\n".repeat(3);
     let drain = "delete /q/full/item-0000000000\ndelete /q/full/item-0000000004\nsetAcl /q/empty world:anyone:cr\n";
     cli(
@@ -237,7 +239,7 @@ fn queue_continues_after_an_import_also_below_a_read_only_parent_and_from_a_file
 
 #[test]
 fn import_writes_nothing_if_a_later_znode_lacks_a_permission_or_a_valid_acl() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     cli(&server, &[], "create /r\ncreate /r/z old world:anyone:r\n");
     let before = export(&server);
     for (lines, options, cause) in [
@@ -280,7 +282,7 @@ fn import_writes_nothing_if_a_later_znode_lacks_a_permission_or_a_valid_acl() {
 
 #[test]
 fn export_skips_unreadable_znodes_only_on_request_and_reports_quotas() {
-    let (server, _dir) = alone();
+    let (server, _dir) = standalone("");
     cli(
         &server,
         &[],
@@ -303,7 +305,7 @@ fn export_skips_unreadable_znodes_only_on_request_and_reports_quotas() {
 
 #[test]
 fn file_or_script_in_a_code_page_is_refused_at_its_line() {
-    let (server, dir) = alone();
+    let (server, dir) = standalone("");
     let path = dir.path().join("saved");
     fs::write(
         &path,

@@ -7,7 +7,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error, EventType};
 
-use crate::ensemble::{configs, leader_of, wait_equal};
+use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::process::{Server, TIMEOUT};
 
 pub(crate) const PERSISTENT: CreateOptions<'static> =
@@ -51,12 +51,9 @@ async fn write(client: Client, acknowledged: watch::Sender<Vec<String>>) {
 async fn client_keeps_its_writes_lock_and_watch_when_the_leader_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
-    // The helpers for servers block, and start runtimes of their own.
+    // The helpers for servers block the thread.
     let start = || {
-        let mut servers: Vec<Server> = configs.iter().map(|config| Server::start(config)).collect();
-        for server in &mut servers {
-            server.wait_serving();
-        }
+        let servers = start_all(&configs);
         (leader_of(&servers), servers)
     };
     let (leader, mut servers) = block_in_place(start);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::ensemble::{configs, leader_of};
+use crate::ensemble::{configs, leader_of, start_all};
 use crate::process::{Server, ask, quorate, wait_for};
 
 /// Starts three servers that know each other's admin ports, with `lines` in their configuration.
@@ -23,11 +23,7 @@ fn start(dir: &Path, lines: &str) -> Vec<Server> {
     for (config, text) in configs.iter().zip(&texts) {
         fs::write(config, format!("{text}{ports}{lines}\n")).unwrap();
     }
-    let mut servers: Vec<Server> = configs.iter().map(|config| Server::start(config)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
-    servers
+    start_all(&configs)
 }
 
 /// Repeats `quorate ensemble` until it prints `wanted`, and returns its exit code and output.

@@ -6,9 +6,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::MemberLine;
+
 use crate::ensemble::wait_equal;
 use crate::process::{Server, TIMEOUT, ask, free_ports, quorate, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// The version of the forced membership. Its epoch is far above all epochs that the servers have used.
 const FORCED: &str = "quorate.members.version=1000200000000\n";
@@ -33,8 +35,12 @@ impl Pods {
 
     fn line(&self, id: usize) -> String {
         let [quorum, election] = self.peers;
-        let client = self.clients[id - 1];
-        format!("server.{id}=127.0.0.{id}:{quorum}:{election};127.0.0.1:{client}")
+        let (client, id) = (self.clients[id - 1], u8::try_from(id).unwrap());
+        let line = MemberLine {
+            host: [127, 0, 0, id].into(),
+            ..MemberLine::new(id, quorum, election)
+        };
+        line.with_client_port(client).to_string()
     }
 
     fn home(&self, id: usize) -> PathBuf {
@@ -63,12 +69,12 @@ impl Pods {
 }
 
 fn write(server: &Server, path: &str) {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create(path, b"v", 0).unwrap().error, 0, "{path}");
 }
 
 fn has(server: &Server, path: &str) -> bool {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     client.get(path).unwrap().is_ok()
 }
 

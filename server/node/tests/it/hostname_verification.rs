@@ -3,12 +3,12 @@
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::config::write_member;
+use quorate_testkit::peers::server::Ports;
+use quorate_testkit::peers::{Connection, connection};
 use quorate_testkit::pki::{Authority, client_config};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConnection, StreamOwned};
 
-use crate::process::{Server, free_ports, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, wait_for};
 
 /// Configures two members with quorum TLS and host name verification. Server 1 has more data, so it is elected and server 2
 /// dials it. The server with the id `elsewhere` gets a certificate for another host.
@@ -16,17 +16,12 @@ fn members(dir: &Path, elsewhere: usize, extra: &str) -> [PathBuf; 2] {
     let authority = Authority::new("authority");
     let trusted = dir.join("ca.pem");
     std::fs::write(&trusted, &authority.pem).unwrap();
-    let ports: [[u16; 4]; 2] = [free_ports(), free_ports()];
-    let line = |n: usize| {
-        format!(
-            "server.{n}=127.0.0.1:{}:{}\n",
-            ports[n - 1][2],
-            ports[n - 1][3]
-        )
-    };
-    let config = |n: usize, members: &str| {
+    let ports = [(); 2].map(|()| Ports::free().unwrap());
+    let ports = |n: u8| ports[usize::from(n - 1)];
+    let line = |n: u8| format!("{}\n", ports(n).member_line(n));
+    let config = |n: u8, members: &str| {
         let home = dir.join(format!("s{n}"));
-        let host = if n == elsewhere {
+        let host = if usize::from(n) == elsewhere {
             "elsewhere"
         } else {
             "127.0.0.1"
@@ -39,13 +34,11 @@ fn members(dir: &Path, elsewhere: usize, extra: &str) -> [PathBuf; 2] {
             keys.display(),
             trusted.display()
         );
-        let config = write_config(&home, ports[n - 1][0], ports[n - 1][1], &lines);
-        std::fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
-        config
+        write_member(&home, n, ports(n), &lines).unwrap()
     };
     let mut first = Server::start(&config(1, &line(1)));
     first.wait_serving();
-    let mut client = Client::connect(&first.client, None).unwrap();
+    let mut client = Connection::connect(&first.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     first.kill();
     let both = line(1) + &line(2);
@@ -205,10 +198,8 @@ fn client_certificate_must_match_source_address_if_verification_is_enabled() {
     for (host, is_taken) in [("127.0.0.1", true), ("elsewhere", false)] {
         let own = authority.sign_for(host, "alice", 2090);
         let socket = TcpStream::connect(&server.client).unwrap();
-        let name = ServerName::try_from("127.0.0.1").unwrap();
-        let tls = ClientConnection::new(client_config(&authority, Some(&own)), name).unwrap();
-        let stream = StreamOwned::new(tls, socket.try_clone().unwrap());
-        let client = Client::open(socket, Box::new(stream), None);
+        let stream = connection::tls(socket, client_config(&authority, Some(&own)), "127.0.0.1");
+        let client = Connection::open(stream.unwrap(), None);
         assert_eq!(client.is_ok(), is_taken, "{host}");
     }
     let why = "refused: the client's certificate is not valid for its address 127.0.0.1";

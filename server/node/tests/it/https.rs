@@ -4,14 +4,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
+use quorate_testkit::peers::{Connection, connection};
 use quorate_testkit::pki::{Authority, client_config};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::ClientConfig;
 
 use crate::process::{
     Server, TIMEOUT, free_ports, metric, page, run_refused, wait_for, write_config,
 };
-use crate::raw_client::Client;
 
 /// A running server with a TLS certificate for its admin port, and the CA that signed the certificate.
 struct Setup {
@@ -35,7 +34,9 @@ impl Setup {
         );
         let server = Server::start(&write_config(dir.path(), client, admin, &keys));
         // Wait for the client port, because the status page may require HTTPS or a client certificate.
-        wait_for("a session", || Client::connect(&server.client, None).ok());
+        wait_for("a session", || {
+            Connection::connect(&server.client, None).ok()
+        });
         Self {
             dir,
             server,
@@ -46,9 +47,7 @@ impl Setup {
     fn ask(&self, config: &Arc<ClientConfig>) -> std::io::Result<String> {
         let socket = TcpStream::connect(&self.server.admin)?;
         socket.set_read_timeout(Some(TIMEOUT))?;
-        let name = ServerName::try_from("127.0.0.1").unwrap();
-        let tls = ClientConnection::new(config.clone(), name).map_err(std::io::Error::other)?;
-        let mut stream = StreamOwned::new(tls, socket);
+        let mut stream = connection::tls(socket, config.clone(), "127.0.0.1")?;
         let request = "GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n";
         stream.write_all(request.as_bytes())?;
         let mut answer = String::new();

@@ -3,20 +3,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
 use zk_storage::snapshot_file;
 use zk_wire::snapshot::{ACL_OPEN_UNSAFE, BodyWriter};
 use zk_wire::{StatPersisted, Zxid};
 
-use crate::process::{Server, free_ports, quorate, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, quorate};
 
 /// Runs a server that logs ten creates. Returns its data directory and its only log file.
 fn written(dir: &Path) -> (PathBuf, PathBuf) {
-    let [client, admin] = free_ports();
-    let config = write_config(dir, client, admin, "");
-    let mut server = Server::start(&config);
-    server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let server = Server::alone(dir, "");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for n in 0..10 {
         let path = format!("/n{n}");
         assert_eq!(client.create(&path, b"some data", 0).unwrap().error, 0);

@@ -3,17 +3,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
 use serde_json::Value;
 
 use crate::ensemble::{configs, start_all, stop_all, wait_restart_snapshots};
 use crate::process::{Server, quorate};
-use crate::raw_client::Client;
 
 /// Returns a data directory with three log files. Each has a new session and four creates.
 fn three_logs(dir: &Path) -> PathBuf {
     for round in 0..3 {
         let server = Server::alone(dir, "");
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let mut client = Connection::connect(&server.client, None).unwrap();
         for n in 0..4 {
             let path = format!("/n{round}-{n}");
             assert_eq!(client.create(&path, b"x", 0).unwrap().error, 0);
@@ -65,7 +65,7 @@ fn log_is_complete_across_a_restart_of_the_ensemble() {
     let (configs, data) = (configs(dir.path()), dir.path().join("s1/data"));
     for round in 0..2 {
         let servers = start_all(&configs);
-        let mut client = Client::connect(&servers[0].client, None).unwrap();
+        let mut client = Connection::connect(&servers[0].client, None).unwrap();
         let path = format!("/n{round}");
         assert_eq!(client.create(&path, b"x", 0).unwrap().error, 0);
         wait_restart_snapshots(&data, round);

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
 use zk_wire::Acl;
 use zk_wire::client::Request;
 use zk_wire::client::keeper::{Batch, KeeperWrite};
@@ -11,14 +12,13 @@ use zk_wire::client::request::{CreateRequest, NO_TTL};
 
 use crate::audit::reported;
 use crate::process::{Server, TIMEOUT, free_ports, metric, wait_for, word, write_config};
-use crate::raw_client::Client;
 use crate::reload::Setup;
 
 pub(crate) const ON: &str = "quorate.keeperExtensions=true\n";
 
 /// Opens a session in Keeper's dialect, as ClickHouse does.
-fn keeper_client(server: &Server) -> Client {
-    let mut client = Client::connect(&server.client, None).unwrap();
+fn keeper_client(server: &Server) -> Connection {
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let flags = client.get("/keeper/feature_flags").unwrap();
     assert_eq!(flags.unwrap(), &[0xff, 0xf6][..], "all but TTL nodes");
     client
@@ -34,7 +34,7 @@ fn create_if_not_exists(path: &str) -> KeeperWrite {
     })
 }
 
-fn write(client: &mut Client, batch: Batch<KeeperWrite>) -> i32 {
+fn write(client: &mut Connection, batch: Batch<KeeperWrite>) -> i32 {
     client.call(&Request::KeeperWrite(batch)).unwrap().error
 }
 
@@ -52,7 +52,7 @@ fn keeper_znodes_words_and_opcodes_are_unknown_with_extensions_off() {
     assert_eq!(socket.read(&mut [0]).unwrap(), 0);
     wait_for_log(&server, "is neither a four-letter word");
     assert_eq!(word(&server.client, "apiv"), "");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.get("/keeper/feature_flags").unwrap(), Err(-101));
     assert_eq!(
         write(&mut client, Batch::One(create_if_not_exists("/a"))),
@@ -122,7 +122,7 @@ fn large_request_limits_do_not_end_a_keeper_session() {
     let server = Server::alone(dir.path(), &lines);
     let reply = keeper_client(&server).create("/a", &[0; 3000], 0);
     assert_eq!(reply.unwrap().error, 0);
-    let mut other = Client::connect(&server.client, None).unwrap();
+    let mut other = Connection::connect(&server.client, None).unwrap();
     assert!(other.create("/b", &[0; 3000], 0).is_err());
 }
 

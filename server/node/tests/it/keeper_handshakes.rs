@@ -4,6 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use quorate_testkit::peers::connection::{Stream, read_frame};
 use zk_wire::Acl;
 use zk_wire::client::keeper::{Batch, KeeperRead, ReadKind};
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
@@ -12,7 +13,6 @@ use zk_wire::client::{ConnectResponse, ErrorCode, Request};
 
 use crate::keeper_extensions::{ON, wait_for_log};
 use crate::process::{Server, TIMEOUT, metric, wait_for};
-use crate::raw_client::{Stream, read_frame};
 
 const fn variant(wide_xids: bool, compressed: bool) -> Variant {
     Variant {
@@ -52,7 +52,7 @@ fn dial(server: &Server) -> TcpStream {
     socket
 }
 
-/// A session that uses the framing of a handshake variant.
+/// A session that uses the framing of a handshake variant. The test kit's clients have only ZooKeeper's framing.
 struct Session {
     stream: Box<dyn Stream>,
     variant: Variant,
@@ -62,12 +62,12 @@ struct Session {
 
 impl Session {
     fn connect(server: &Server, variant: Variant) -> Self {
-        let socket = dial(server);
-        Self::open(&socket.try_clone().unwrap(), Box::new(socket), variant)
+        Self::open(Box::new(dial(server)), variant)
     }
 
     /// Sends the connect request byte by byte, and checks that the response repeats the version.
-    fn open(socket: &TcpStream, mut stream: Box<dyn Stream>, variant: Variant) -> Self {
+    fn open(mut stream: Box<dyn Stream>, variant: Variant) -> Self {
+        let socket = stream.socket();
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket.set_nodelay(true).unwrap();
         let version = match (variant.wide_xids, variant.compressed) {
@@ -195,8 +195,8 @@ fn create_ephemeral(path: &str) -> Request {
 }
 
 /// Runs a session with every kind of xid, pipelined writes, and messages that span blocks.
-pub(crate) fn check_session(socket: &TcpStream, stream: Box<dyn Stream>, variant: Variant) {
-    let mut session = Session::open(socket, stream, variant);
+pub(crate) fn check_session(stream: Box<dyn Stream>, variant: Variant) {
+    let mut session = Session::open(stream, variant);
     let (scheme, auth) = (Some("digest".into()), Some("user:password".into()));
     session.call(-4, &Request::Auth { scheme, auth });
     assert_eq!(session.data(1, "/keeper/feature_flags").len(), 2);
@@ -234,8 +234,7 @@ fn session_requests_succeed_with_each_keeper_handshake_variant() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), ON);
     for variant in VARIANTS {
-        let socket = dial(&server);
-        check_session(&socket, Box::new(socket.try_clone().unwrap()), variant);
+        check_session(Box::new(dial(&server)), variant);
     }
 }
 

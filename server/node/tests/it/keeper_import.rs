@@ -4,12 +4,12 @@ use std::path::Path;
 
 use bytes::Bytes;
 use quorate_backup::keeper::testing::{Node, Snapshot, log_record};
+use quorate_testkit::peers::Connection;
 use zk_wire::Acl;
 use zk_wire::client::{ErrorCode, Request};
 use zk_wire::data::Id;
 
 use crate::process::{Server, quorate};
-use crate::raw_client::Client;
 
 const SNAPSHOT: &str = "snapshot_50.bin.zstd";
 const ZXID: i64 = 0x3_0000_0030;
@@ -51,7 +51,7 @@ fn a_server_continues_the_sequence_numbers_of_an_imported_keeper_snapshot() {
     assert!(text.contains("log was not checked"), "{text}");
 
     let server = Server::alone(dir.path(), "");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let created = client.create("/log/log-", b"", SEQUENTIAL).unwrap();
     assert!(
         created.body.ends_with(b"/log/log-0000000042"),

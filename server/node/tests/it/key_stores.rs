@@ -5,14 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
+use quorate_testkit::peers::{Connection, Failure, connection};
 use quorate_testkit::pki::{Authority, SignedCertificate, client_config};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
+use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::process::{Server, wait_for};
-use crate::raw_client::Client;
 
 fn certificate(pem: &str) -> Certificate {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
@@ -35,12 +35,9 @@ fn own(signed: &SignedCertificate) -> KeyStoreEntry {
     KeyStoreEntry::PrivateKeyChain(chain)
 }
 
-fn connect(server: &Server, config: Arc<ClientConfig>) -> std::io::Result<Client> {
+fn connect(server: &Server, config: Arc<ClientConfig>) -> Result<Connection, Failure> {
     let socket = TcpStream::connect(&server.client)?;
-    let name = ServerName::try_from("127.0.0.1").unwrap();
-    let tls = ClientConnection::new(config, name).map_err(std::io::Error::other)?;
-    let stream = StreamOwned::new(tls, socket.try_clone()?);
-    Client::open(socket, Box::new(stream), None)
+    Connection::open(connection::tls(socket, config, "127.0.0.1")?, None)
 }
 
 #[test]

@@ -5,19 +5,10 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
 use zk_wire::client::Request;
 
-use crate::process::{Server, TIMEOUT, free_ports, metric, wait_for, write_config};
-use crate::raw_client::Client;
-
-/// Starts a standalone server with `lines` in its configuration, in a new temporary directory.
-pub(crate) fn server(lines: &str) -> (Server, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let mut server = Server::start(&write_config(dir.path(), client, admin, lines));
-    server.wait_serving();
-    (server, dir)
-}
+use crate::process::{Server, TIMEOUT, metric, standalone, wait_for};
 
 fn set(path: &str, len: usize) -> Request {
     Request::SetData {
@@ -50,10 +41,10 @@ fn word(address: &str, word: &str) -> String {
 #[test]
 fn connections_over_per_address_or_total_limit_are_rejected() {
     for (key, per_ip) in [("maxClientCnxns=2\n", true), ("maxCnxns=2\n", false)] {
-        let (server, _dir) = server(key);
-        let first = Client::connect(&server.client, None).unwrap();
-        let _second = Client::connect(&server.client, None).unwrap();
-        assert!(Client::connect(&server.client, None).is_err(), "{key}");
+        let (server, _dir) = standalone(key);
+        let first = Connection::connect(&server.client, None).unwrap();
+        let _second = Connection::connect(&server.client, None).unwrap();
+        assert!(Connection::connect(&server.client, None).is_err(), "{key}");
         assert_eq!(word(&server.client, "ruok"), "", "{key}");
         assert_eq!(metric(&server, "connection_rejected"), 2);
         let limit = if per_ip {
@@ -70,15 +61,15 @@ fn connections_over_per_address_or_total_limit_are_rejected() {
         assert!(server.log_text().contains(named));
         drop(first);
         wait_for("a free place", || {
-            Client::connect(&server.client, None).ok()
+            Connection::connect(&server.client, None).ok()
         });
     }
 }
 
 #[test]
 fn request_over_large_request_byte_budget_is_rejected() {
-    let (server, _dir) = server("largeRequestThreshold=1000\nlargeRequestMaxBytes=1500\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("largeRequestThreshold=1000\nlargeRequestMaxBytes=1500\n");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     // Sequential large requests succeed, although their sum exceeds the budget.
     for _ in 0..3 {
@@ -87,18 +78,18 @@ fn request_over_large_request_byte_budget_is_rejected() {
     assert!(client.call(&set("/a", 2000)).is_err());
     assert_eq!(metric(&server, "large_requests_rejected"), 1);
     assert_eq!(reached(&server, "large_requests"), 1);
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.call(&set("/a", 900)).unwrap().error, 0);
 }
 
 #[test]
 fn connection_throttle_limits_sessions_but_not_four_letter_words() {
     let hour = "connection_throttle_tokens=2\nconnection_throttle_fill_time=3600000\n";
-    let (server, _dir) = server(hour);
-    let old = Client::connect(&server.client, None).unwrap();
-    let mut last = Client::connect(&server.client, None).unwrap();
-    assert!(Client::connect(&server.client, None).is_err());
-    assert!(Client::connect(&server.client, Some(&old.session)).is_err());
+    let (server, _dir) = standalone(hour);
+    let old = Connection::connect(&server.client, None).unwrap();
+    let mut last = Connection::connect(&server.client, None).unwrap();
+    assert!(Connection::connect(&server.client, None).is_err());
+    assert!(Connection::connect(&server.client, Some(&old.session)).is_err());
     assert_eq!(word(&server.client, "ruok"), "imok");
     assert_eq!(last.create("/a", b"", 0).unwrap().error, 0);
     assert_eq!(metric(&server, "connection_rejected"), 2);
@@ -107,8 +98,8 @@ fn connection_throttle_limits_sessions_but_not_four_letter_words() {
 
 #[test]
 fn frame_over_jute_maxbuffer_closes_connection() {
-    let (server, _dir) = server("jute.maxbuffer=5000\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("jute.maxbuffer=5000\n");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     // Besides the data, the frame has 22 bytes: header 8, path 6, data length 4, version 4.
     assert_eq!(client.call(&set("/a", 4978)).unwrap().error, 0);
@@ -119,7 +110,7 @@ fn frame_over_jute_maxbuffer_closes_connection() {
 
 #[test]
 fn connection_without_session_is_closed_after_timeout() {
-    let (server, _dir) = server("nio.sessionlessCnxnTimeout=200\n");
+    let (server, _dir) = standalone("nio.sessionlessCnxnTimeout=200\n");
     for begun in [&b""[..], b"ru", b"\0\0\0\x2d\0\0"] {
         let mut stream = TcpStream::connect(&server.client).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -134,12 +125,12 @@ fn connection_without_session_is_closed_after_timeout() {
 fn requests_over_throttle_wait_time_get_throttled_error_and_are_not_applied() {
     const CLIENTS: usize = 40;
     const EACH: i32 = 20;
-    let (server, _dir) = server("request_throttle_max_requests=1\nthrottled_op_wait_time=1\n");
-    let mut first = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("request_throttle_max_requests=1\nthrottled_op_wait_time=1\n");
+    let mut first = Connection::connect(&server.client, None).unwrap();
     while first.create("/a", b"", 0).unwrap().error != 0 {}
     let threads: Vec<_> = (0..CLIENTS)
         .map(|_| {
-            let mut client = Client::connect(&server.client, None).unwrap();
+            let mut client = Connection::connect(&server.client, None).unwrap();
             std::thread::spawn(move || {
                 let sent: Vec<i32> = (0..EACH)
                     .map(|_| client.send(&set("/a", 1)).unwrap())
@@ -182,8 +173,8 @@ fn requests_over_throttle_wait_time_get_throttled_error_and_are_not_applied() {
 
 #[test]
 fn pipelined_reads_over_a_slow_link_are_all_answered() {
-    let (server, _dir) = server("quorate.replies.bytesMax=20000000\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("quorate.replies.bytesMax=20000000\n");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(
         client.create("/a", &vec![b'x'; 50_000], 0).unwrap().error,
         0

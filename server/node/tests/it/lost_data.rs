@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
+use quorate_testkit::peers::Connection;
 use zk_wire::election::{
     IGNORED_NOTIFICATION, InitialMessage, Notification, ServerState, WireVote,
 };
@@ -13,7 +14,6 @@ use zk_wire::{Round, Sid};
 
 use crate::ensemble::{configs, wait_equal};
 use crate::process::{Server, free_ports, quorate, run_refused, wait_for, write_config};
-use crate::raw_client::Client;
 
 fn data_dir(config: &Path) -> PathBuf {
     config.with_file_name("data")
@@ -35,13 +35,13 @@ fn serving(config: &Path) -> Server {
 
 fn write(server: &mut Server, path: &str) {
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create(path, b"", 0).unwrap().error, 0);
 }
 
 fn has(server: &mut Server, path: &str) -> bool {
     server.wait_serving();
-    Client::connect(&server.client, None)
+    Connection::connect(&server.client, None)
         .unwrap()
         .get(path)
         .unwrap()

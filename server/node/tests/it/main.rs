@@ -43,7 +43,6 @@ mod metrics;
 mod overview_stream;
 mod pod_shutdown;
 mod process;
-mod raw_client;
 mod refusal_logs;
 mod released;
 mod reload;

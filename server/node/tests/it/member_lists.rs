@@ -4,8 +4,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{MemberLine, Role};
+
 use crate::process::{Server, free_ports, run_refused};
-use crate::raw_client::Client;
 
 /// The file that holds the `server.N` lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -164,11 +166,11 @@ impl CaseFiles {
         let members: String = (1..)
             .zip(&ports)
             .map(|(id, [client, _, quorum, election])| {
-                let client = match case.has_client {
-                    true => format!(";127.0.0.1:{client}"),
-                    false => String::new(),
-                };
-                format!("server.{id}=127.0.0.1:{quorum}:{election}{client}\n")
+                let line = MemberLine::new(id, *quorum, *election);
+                match case.has_client {
+                    true => format!("{}\n", line.with_client_port(*client)),
+                    false => format!("{line}\n"),
+                }
             })
             .collect();
         let members = format!("{members}{}", case.beside);
@@ -177,6 +179,7 @@ impl CaseFiles {
             let home = dir.join(format!("s{id}"));
             fs::create_dir_all(home.join("data")).unwrap();
             fs::write(home.join("data/myid"), format!("{id}\n")).unwrap();
+            // `Server::start` finds the client port in this line even if it is commented out.
             let comment = if case.has_client { "# " } else { "" };
             let (dynamic, lines) = match case.lines {
                 MemberListFile::Static => (None, members.clone()),
@@ -218,7 +221,7 @@ impl CaseFiles {
             let alone = status["role"] == "standalone";
             assert_eq!(alone, outcome == Alone, "{name}: {status}");
         }
-        let mut client = Client::connect(&servers[0].client, None).unwrap();
+        let mut client = Connection::connect(&servers[0].client, None).unwrap();
         for before in 0..round {
             let found = client.get(&format!("/round-{before}")).unwrap();
             assert!(found.is_ok(), "{name}: round {before} is lost in {round}");
@@ -252,9 +255,8 @@ fn check(name: &str, case: &Case) {
     let has_version = matches!(case.lines, MemberListFile::Dynamic(_)) && case.lines != GUIDE;
     if case.outcome == Members && !has_version {
         let [quorum, election] = free_ports();
-        written.write(&format!(
-            "server.9=127.0.0.1:{quorum}:{election}:observer\n"
-        ));
+        let observer = MemberLine::new(9, quorum, election).with_role(Role::Observer);
+        written.write(&format!("{observer}\n"));
         written.run(name, case.outcome, 3);
     }
 }

@@ -1,11 +1,11 @@
 //! Tests the server-wide limits on the memory that clients occupy with watches and sessions.
 
+use quorate_testkit::peers::Connection;
 use zk_wire::client::Request;
 
 use crate::ensemble::{configs, leader_of, start_all, wait_equal};
-use crate::limits::{reached, server};
-use crate::process::{Server, page, wait_for};
-use crate::raw_client::Client;
+use crate::limits::reached;
+use crate::process::{Server, page, standalone, wait_for};
 
 const NO_NODE: i32 = -101;
 
@@ -21,8 +21,8 @@ fn watch(path: &str) -> Request {
 
 #[test]
 fn watch_over_memory_limit_is_rejected_and_session_survives() {
-    let (server, _dir) = server("quorate.watches.bytesMax=2000000\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("quorate.watches.bytesMax=2000000\n");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let [first, second, third] = ["a", "b", "c"].map(|name| format!("/{}", name.repeat(900_000)));
     for path in [&first, &second] {
         assert_eq!(client.call(&watch(path)).unwrap().error, NO_NODE);
@@ -30,7 +30,7 @@ fn watch_over_memory_limit_is_rejected_and_session_survives() {
     assert_eq!(client.call(&watch(&third)).unwrap().error, REFUSED);
     assert_eq!(reached(&server, "watches_bytes"), 1);
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
-    let mut other = Client::connect(&server.client, None).unwrap();
+    let mut other = Connection::connect(&server.client, None).unwrap();
     assert_eq!(other.call(&watch(&third)).unwrap().error, REFUSED);
     drop(client);
     wait_for("room for a watch", || {
@@ -40,12 +40,12 @@ fn watch_over_memory_limit_is_rejected_and_session_survives() {
 
 #[test]
 fn new_session_over_limit_is_rejected_but_existing_session_reconnects() {
-    let (server, _dir) = server("quorate.sessions.max=2\n");
-    let first = Client::connect(&server.client, None).unwrap();
-    let _second = Client::connect(&server.client, None).unwrap();
-    assert!(Client::connect(&server.client, None).is_err());
+    let (server, _dir) = standalone("quorate.sessions.max=2\n");
+    let first = Connection::connect(&server.client, None).unwrap();
+    let _second = Connection::connect(&server.client, None).unwrap();
+    assert!(Connection::connect(&server.client, None).is_err());
     assert_eq!(reached(&server, "sessions"), 1);
-    let back = Client::connect(&server.client, Some(&first.session)).unwrap();
+    let back = Connection::connect(&server.client, Some(&first.session)).unwrap();
     assert_eq!(back.session.session, first.session.session);
 }
 
@@ -60,8 +60,8 @@ fn resident(server: &Server) -> u64 {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn watch_memory_is_released_after_client_disconnects() {
-    let (server, _dir) = server("");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let before = resident(&server);
     for n in 0..100 {
         let path = format!("/{}{n}", "x".repeat(900_000));
@@ -82,7 +82,7 @@ fn resident_memory_stays_bounded_over_6000_small_sequential_writes() {
     let configs = configs(dir.path());
     let servers = start_all(&configs);
     let follower = &servers[(leader_of(&servers) + 1) % servers.len()];
-    let mut client = Client::connect(&follower.client, None).unwrap();
+    let mut client = Connection::connect(&follower.client, None).unwrap();
     let before: Vec<u64> = servers.iter().map(resident).collect();
     // If each write retained a 4 KiB page, memory would grow by 23 MiB.
     for n in 0..6_000 {
@@ -100,8 +100,8 @@ fn resident_memory_stays_bounded_over_6000_small_sequential_writes() {
 
 #[test]
 fn long_namespace_names_are_truncated_in_metric_labels() {
-    let (server, _dir) = server("");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, _dir) = standalone("");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for name in ["a", "b", "c"] {
         let path = format!("/{}", name.repeat(900_000));
         assert_eq!(client.create(&path, b"", 0).unwrap().error, 0);

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_testkit::peers::Connection;
 use rustix::process::Signal;
 
-use crate::ensemble::{configs, leader_of};
-use crate::process::{Server, free_ports, metric, page, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::ensemble::{configs, leader_of, start_all};
+use crate::process::{Server, metric, page, wait_for};
 
 /// The reference page that lists Quorate's own metrics.
 const PAGE: &str = include_str!("../../../../docs/reference/metrics.md");
@@ -125,21 +125,13 @@ fn documented() -> Vec<(&'static str, &'static str, &'static str)> {
     .collect()
 }
 
-fn ensemble(dir: &std::path::Path) -> Vec<Server> {
-    let mut servers: Vec<Server> = configs(dir).iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
-    servers
-}
-
 #[test]
 fn served_metrics_match_docs_and_include_apache_names() {
     let dir = tempfile::tempdir().unwrap();
-    let servers = ensemble(dir.path());
+    let servers = start_all(&configs(dir.path()));
     let leader_index = leader_of(&servers);
     let follower_index = (leader_index + 1) % 3;
-    let mut client = Client::connect(&servers[follower_index].client, None).unwrap();
+    let mut client = Connection::connect(&servers[follower_index].client, None).unwrap();
     assert_eq!(client.create("/a", b"v", 0).unwrap().error, 0);
     wait_for("the room on the disks", || {
         let known = |s: &Server| MetricsScrape::by(s).has("zk_disk_free_bytes");
@@ -186,7 +178,7 @@ fn served_metrics_match_docs_and_include_apache_names() {
 #[test]
 fn leader_reports_growing_lag_of_paused_follower() {
     let dir = tempfile::tempdir().unwrap();
-    let servers = ensemble(dir.path());
+    let servers = start_all(&configs(dir.path()));
     let leader_index = leader_of(&servers);
     let paused = (leader_index + 1) % 3;
     let of = |what: &str| {
@@ -205,7 +197,7 @@ fn leader_reports_growing_lag_of_paused_follower() {
     };
     wait_for("a level follower", caught_up);
     servers[paused].signal(Signal::STOP);
-    let mut client = Client::connect(&leader.client, None).unwrap();
+    let mut client = Connection::connect(&leader.client, None).unwrap();
     for n in 0..5 {
         assert_eq!(client.create(&format!("/n{n}"), b"v", 0).unwrap().error, 0);
     }
@@ -230,9 +222,7 @@ fn leader_reports_growing_lag_of_paused_follower() {
 #[test]
 fn monitor_command_flattens_labelled_metrics_and_keeps_legacy_election_names() {
     let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let mut server = Server::start(&write_config(dir.path(), client, admin, ""));
-    server.wait_serving();
+    let server = Server::alone(dir.path(), "");
     let answer = page(&server.admin, "/commands/monitor");
     for name in [
         "elections_total",
@@ -272,9 +262,9 @@ fn cpu_ms(server: &Server) -> u64 {
 fn a_scrape_takes_less_than_ten_milliseconds_of_a_processor() {
     const SCRAPES: u64 = 200;
     let dir = tempfile::tempdir().unwrap();
-    let servers = ensemble(dir.path());
+    let servers = start_all(&configs(dir.path()));
     let leader = &servers[leader_of(&servers)];
-    let mut client = Client::connect(&leader.client, None).unwrap();
+    let mut client = Connection::connect(&leader.client, None).unwrap();
     for n in 0..20 {
         assert_eq!(client.create(&format!("/n{n}"), b"v", 0).unwrap().error, 0);
     }

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use crate::process::{Server, TIMEOUT, free_ports, write_config};
+use crate::process::{Server, TIMEOUT};
 
 /// The server's limit on concurrent overview streams.
 const STREAMS_MAX: usize = 16;
@@ -37,9 +37,7 @@ fn next(reader: &mut BufReader<TcpStream>) -> serde_json::Value {
 #[test]
 fn streams_are_capped_rate_limited_and_do_not_delay_shutdown() {
     let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let mut server = Server::start(&write_config(dir.path(), client, admin, ""));
-    server.wait_serving();
+    let server = Server::alone(dir.path(), "");
     let mut streams: Vec<_> = (0..STREAMS_MAX).map(|_| open(&server)).collect();
     for (status, reader) in &mut streams {
         assert!(status.contains(" 200 "), "{status}");

@@ -4,11 +4,12 @@ use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::MemberLine;
 use rustix::process::Signal;
 
 use crate::ensemble::{configs, start_all};
 use crate::process::{Server, free_ports, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// The variables of the pod whose server has the id 1.
 const POD: [(&str, &str); 3] = [
@@ -35,7 +36,7 @@ fn pod_releases_its_ports_and_data_while_it_delays_its_exit() {
     let _others = start_all(&configs[1..]);
     let mut pod = Server::start_with(&configs[0], &POD);
     pod.wait_serving();
-    let client = Client::connect(&pod.client, None).unwrap();
+    let client = Connection::connect(&pod.client, None).unwrap();
 
     let signalled = Instant::now();
     pod.signal(Signal::TERM);
@@ -56,7 +57,8 @@ fn pod_releases_its_ports_and_data_while_it_delays_its_exit() {
 fn pod_of_the_only_voter_does_not_delay_its_exit() {
     let dir = tempfile::tempdir().unwrap();
     let [client, admin, quorum, election] = free_ports();
-    let lines = format!("standaloneEnabled=false\nserver.1=127.0.0.1:{quorum}:{election}\n");
+    let member = MemberLine::new(1, quorum, election);
+    let lines = format!("standaloneEnabled=false\n{member}\n");
     let mut pod = Server::start_with(&write_config(dir.path(), client, admin, &lines), &POD);
     pod.wait_serving();
     assert!(!announces_delay(pod));

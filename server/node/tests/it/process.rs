@@ -1,46 +1,32 @@
-//! Test helpers that configure, start, query and stop server processes.
+//! Adapts `quorate_testkit::peers` to these tests: it runs the binary that Cargo built, and panics on errors.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use quorate_testkit::peers::{Process, ports};
+use quorate_testkit::peers::{self, config, four_letter, ports};
 use rustix::process::Signal;
+use serde_json::Value;
 
 /// The timeout of every wait in these tests. Only a failing test reaches it.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A server process; killed when dropped.
-pub(crate) struct Server {
-    process: Process,
-    pub(crate) client: String,
-    pub(crate) admin: String,
-    pub(crate) log: PathBuf,
-}
+const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
 
-/// Ports that nobody listens on and that no other test will get.
+/// Returns free ports, which no other test will get.
 pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
     [(); N].map(|()| ports::free().unwrap())
 }
 
 /// Writes `zoo.cfg` for one server into `dir`, with `extra` lines.
 pub(crate) fn write_config(dir: &Path, client: u16, admin: u16, extra: &str) -> PathBuf {
-    std::fs::create_dir_all(dir.join("data")).unwrap();
-    let text = format!(
-        "tickTime=500\ninitLimit=20\nsyncLimit=10\ndataDir={}\nclientPort={client}\n\
-         clientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={admin}\n\
-         preAllocSize=64\n4lw.commands.whitelist=*\n{extra}",
-        dir.join("data").display()
-    );
-    let path = dir.join("zoo.cfg");
-    std::fs::write(&path, text).unwrap();
-    path
+    config::write(dir, client, admin, extra).unwrap()
 }
 
 pub(crate) fn quorate() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Command::new(BINARY);
     // The tests themselves may run in a pod.
     command.env_remove("KUBERNETES_SERVICE_HOST");
     command
@@ -61,25 +47,21 @@ pub(crate) fn run_refused(config: &Path, arguments: &[&str]) -> Output {
     output
 }
 
-/// Asks until there is an answer.
+/// Polls `check` until it returns a value, and panics after [`TIMEOUT`].
 #[track_caller]
-pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + TIMEOUT;
-    while Instant::now() < end {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    panic!("{what}: not within {TIMEOUT:?}");
+pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
+    peers::wait_for(what, TIMEOUT, || {
+        check().ok_or_else(|| "timed out".to_owned())
+    })
+    .unwrap()
 }
 
-/// A page of the admin port, with its head.
+/// Sends a GET request to an admin port, and returns the whole response with its status line and headers.
 pub(crate) fn page(address: &str, path: &str) -> String {
     ask(address, "GET", path, "Accept: */*")
 }
 
-/// What the admin port answers, with the head; `header` is one more line of the request.
+/// Sends an HTTP request with one extra `header` line, and returns the whole response with its status line and headers.
 pub(crate) fn ask(address: &str, method: &str, path: &str, header: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -93,7 +75,7 @@ pub(crate) fn ask(address: &str, method: &str, path: &str, header: &str) -> Stri
     answer
 }
 
-/// A number of the metrics page.
+/// Returns the value of an integer metric. `name` includes the labels, if any.
 pub(crate) fn metric(server: &Server, name: &str) -> u64 {
     let page = page(&server.admin, "/metrics");
     let number = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
@@ -101,8 +83,27 @@ pub(crate) fn metric(server: &Server, name: &str) -> u64 {
     found.unwrap_or_else(|| panic!("no {name} in {page}"))
 }
 
+/// Sends a four-letter word, and returns the response.
+pub(crate) fn word(address: &str, word: &str) -> String {
+    four_letter::ask_within(address.parse().unwrap(), word, TIMEOUT).unwrap()
+}
+
+/// Like [`Server::alone`], in a new temporary directory.
+pub(crate) fn standalone(lines: &str) -> (Server, tempfile::TempDir) {
+    let dir = tempfile::tempdir().unwrap();
+    (Server::alone(dir.path(), lines), dir)
+}
+
+/// A started [`peers::Server`], with its addresses as text. Dropping it kills the process.
+pub(crate) struct Server {
+    peer: peers::Server,
+    pub(crate) client: String,
+    pub(crate) admin: String,
+    pub(crate) log: PathBuf,
+}
+
 impl Server {
-    /// A server alone with `lines` in its configuration, which serves.
+    /// Starts a standalone server with `lines` in its configuration, and waits until it serves.
     pub(crate) fn alone(dir: &Path, lines: &str) -> Self {
         let [client, admin] = free_ports();
         let mut server = Self::start(&write_config(dir, client, admin, lines));
@@ -110,101 +111,68 @@ impl Server {
         server
     }
 
-    /// Starts a server; it may not serve yet.
+    /// Starts a server, without waiting until it serves.
     pub(crate) fn start(config: &Path) -> Self {
-        Self::start_by(quorate(), config)
+        Self::start_with(config, &[])
     }
 
-    /// Starts a server with these variables.
+    /// Starts a server with additional environment variables.
     pub(crate) fn start_with(config: &Path, variables: &[(&str, &str)]) -> Self {
-        let mut command = quorate();
-        command.envs(variables.iter().copied());
-        Self::start_by(command, config)
+        let variables = variables
+            .iter()
+            .map(|&(name, value)| (name.into(), value.into()));
+        Self::start_adjusted(config, |peer| peer.environment.extend(variables))
     }
 
-    /// Starts a server by a command that runs the binary with whatever arguments it gets.
-    pub(crate) fn start_by(mut command: Command, config: &Path) -> Self {
-        let text = std::fs::read_to_string(config).unwrap();
-        // A comment tells the test what stands elsewhere.
-        let key = |key: &str| {
-            let line = text
-                .lines()
-                .find_map(|line| line.trim_start_matches("# ").strip_prefix(key))
-                .unwrap();
-            format!("127.0.0.1:{}", line.trim_start_matches('='))
-        };
-        let log = config.with_extension("log");
-        let process =
-            Process::start_logging_stderr(command.arg("serve").arg(config), &log).unwrap();
+    /// Starts a server after `adjust` has set the options of its process.
+    pub(crate) fn start_adjusted(config: &Path, adjust: impl FnOnce(&mut peers::Server)) -> Self {
+        let mut peer = peers::Server::from_config(Path::new(BINARY), config).unwrap();
+        adjust(&mut peer);
+        peer.start().unwrap();
         Self {
-            process,
-            client: key("clientPort="),
-            admin: key("admin.serverPort="),
-            log,
+            client: peer.client_address().to_string(),
+            admin: peer.admin_address().to_string(),
+            log: peer.log_path(),
+            peer,
         }
     }
 
-    /// The status page; `None` while there is none.
-    pub(crate) fn status(&self) -> Option<serde_json::Value> {
-        quorate_admin::remote::block_on(quorate_admin::remote::status(&self.admin)).ok()
+    /// Returns the status page, or `None` if the admin port does not respond with one.
+    pub(crate) fn status(&self) -> Option<Value> {
+        self.peer.status_json().ok()
     }
 
-    /// Waits until the data directory is read and returns the status.
+    /// Waits until the server has loaded its data directory, and returns the status.
     #[track_caller]
-    pub(crate) fn wait_read(&self) -> serde_json::Value {
-        wait_for("the end of the reading", || {
+    pub(crate) fn wait_read(&self) -> Value {
+        wait_for("the end of loading", || {
             self.status().filter(|s| s["serving"].is_boolean())
         })
     }
 
-    /// The number of its process.
-    pub(crate) fn pid(&self) -> u32 {
-        self.process.id()
-    }
-
-    /// Waits until clients are served and returns the status.
+    /// Waits until the server serves clients, and returns the status.
     #[track_caller]
-    pub(crate) fn wait_serving(&mut self) -> serde_json::Value {
-        wait_for("serving", || {
-            if let Some(status) = self.process.ended().unwrap() {
-                panic!("ended with {status}: {}", self.log_text());
-            }
-            self.status().filter(|s| s["serving"] == true)
-        })
+    pub(crate) fn wait_serving(&mut self) -> Value {
+        self.peer.wait_serving_status(TIMEOUT).unwrap()
     }
 
-    /// What it logged.
+    pub(crate) fn pid(&self) -> u32 {
+        self.peer.pid().unwrap()
+    }
+
     pub(crate) fn log_text(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// kill -9.
     pub(crate) fn kill(mut self) {
-        self.process.kill().unwrap();
+        self.peer.kill().unwrap();
     }
 
-    /// Sends a signal. After SIGSTOP it waits until all threads have stopped: on a busy machine they work on for
-    /// long enough to acknowledge a write.
     pub(crate) fn signal(&self, signal: Signal) {
-        match signal {
-            Signal::STOP => assert!(self.process.pause().unwrap(), "it ended"),
-            _ => self.process.signal(signal).unwrap(),
-        }
+        self.peer.signal(signal).unwrap();
     }
 
-    /// SIGTERM, and how it ended.
     pub(crate) fn terminate(mut self) -> ExitStatus {
-        self.signal(Signal::TERM);
-        self.process.wait(TIMEOUT).unwrap()
+        self.peer.terminate().unwrap()
     }
-}
-
-/// What a four-letter word answers.
-pub(crate) fn word(address: &str, word: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    stream.write_all(word.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
 }

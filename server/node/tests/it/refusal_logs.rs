@@ -4,10 +4,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
 use zk_wire::client::Request;
 
 use crate::process::{Server, wait_for};
-use crate::raw_client::Client;
 
 /// Sends these bytes and waits for the end of the connection.
 fn say(server: &Server, bytes: &[u8]) {
@@ -39,7 +39,7 @@ fn client_disconnect_is_logged_with_reason_and_config_key() {
         "jute.maxbuffer=2000\nnio.sessionlessCnxnTimeout=300\n",
     );
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let large = Request::SetData {
         path: "/zookeeper".into(),
         data: Some(Bytes::from(vec![0; 3000])),
@@ -56,7 +56,7 @@ fn client_disconnect_is_logged_with_reason_and_config_key() {
     is_logged(&server, &["uses TLS", "secureClientPort"]);
     say(&server, b"");
     is_logged(&server, &["nio.sessionlessCnxnTimeout"]);
-    Client::connect(&server.client, None)
+    Connection::connect(&server.client, None)
         .unwrap()
         .call(&Request::CloseSession)
         .unwrap();

@@ -4,12 +4,12 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
 use serde_json::Value;
 
 use crate::ensemble::{configs, leader_of, wait_equal};
 use crate::metrics::MetricsScrape;
 use crate::process::{Server, ask, page, quorate, wait_for};
-use crate::raw_client::Client;
 
 fn released(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -67,7 +67,7 @@ fn data_directory_of_earlier_release_loads_and_returns_recorded_read_results() {
             expected
         );
     }
-    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    let mut client = Connection::connect(&servers[0].client, None).unwrap();
     let sequential = 2;
     client
         .create("/first/container/n-", b"two", sequential)
@@ -82,7 +82,7 @@ fn admin_routes_json_fields_and_metrics_of_earlier_release_are_still_served() {
     let dir = tempfile::tempdir().unwrap();
     let servers = start(dir.path());
     let leader = &servers[leader_of(&servers)];
-    let mut client = Client::connect(&leader.client, None).unwrap();
+    let mut client = Connection::connect(&leader.client, None).unwrap();
     assert_eq!(client.create("/a", b"v", 0).unwrap().error, 0);
     for line in recorded("routes.txt").lines() {
         let mut words = line.split(' ');

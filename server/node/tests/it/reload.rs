@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::Connection;
 use serde_json::{Value, json};
 
 use crate::process::{Server, free_ports, metric, page, wait_for, write_config};
-use crate::raw_client::Client;
 
 /// A running server whose `zoo.cfg` the test can replace.
 pub(crate) struct Setup {
@@ -59,7 +59,7 @@ impl Setup {
 fn runtime_settings_reload_without_disconnecting_clients() {
     let setup = Setup::start("quorate.settings.revision=one\n");
     setup.waits_for(&json!({"revision": "one", "refused": null, "pending": []}));
-    let mut first = Client::connect(&setup.server.client, None).unwrap();
+    let mut first = Connection::connect(&setup.server.client, None).unwrap();
     assert!(setup.word("conf").contains("\nmaxClientCnxns=60\n"));
     setup.write(
         "quorate.settings.revision=two\nmaxClientCnxns=2\n4lw.commands.whitelist=conf\nsnapCount=9\n",
@@ -67,8 +67,8 @@ fn runtime_settings_reload_without_disconnecting_clients() {
     setup.waits_for(&json!({"revision": "two", "refused": null, "pending": ["snapCount"]}));
     assert!(setup.word("conf").contains("\nmaxClientCnxns=2\n"));
     assert!(setup.word("ruok").contains("not in the whitelist"));
-    let _second = Client::connect(&setup.server.client, None).unwrap();
-    assert!(Client::connect(&setup.server.client, None).is_err());
+    let _second = Connection::connect(&setup.server.client, None).unwrap();
+    assert!(Connection::connect(&setup.server.client, None).is_err());
     assert_eq!(first.create("/a", b"", 0).unwrap().error, 0);
     assert_eq!(metric(&setup.server, "zk_settings_applied_total"), 1);
     assert_eq!(metric(&setup.server, "zk_settings_refused_total"), 0);
@@ -114,7 +114,7 @@ fn reload_with_one_invalid_value_applies_no_setting_and_reports_error() {
         assert!(refused.contains(expected), "{refused}");
     }
     assert!(setup.word("conf").contains("\nmaxClientCnxns=60\n"));
-    let _clients = [(); 2].map(|()| Client::connect(&setup.server.client, None).unwrap());
+    let _clients = [(); 2].map(|()| Connection::connect(&setup.server.client, None).unwrap());
     assert_eq!(metric(&setup.server, "zk_settings_refused_total"), 1);
     assert_eq!(metric(&setup.server, "zk_settings_applied_total"), 0);
     // Restoring the previous revision clears the error, as a new valid revision does.
@@ -155,7 +155,7 @@ fn log_levels_reload_without_restart() {
         (&start["source"], &start["secondsLeft"]),
         (&json!("start"), &Value::Null)
     );
-    drop(Client::connect(&setup.server.client, None).unwrap());
+    drop(Connection::connect(&setup.server.client, None).unwrap());
     assert!(!setup.server.log_text().contains(" DEBUG "));
     setup.write("quorate.settings.revision=two\nquorate.log.level=warn,quorate_server=debug\n");
     setup.waits_for(&json!({"revision": "two", "refused": null, "pending": []}));
@@ -163,7 +163,7 @@ fn log_levels_reload_without_restart() {
         levels(&setup),
         json!({"level": "warn,quorate_server=debug", "source": "settings", "secondsLeft": null})
     );
-    drop(Client::connect(&setup.server.client, None).unwrap());
+    drop(Connection::connect(&setup.server.client, None).unwrap());
     wait_for("a line of the level debug", || {
         setup.server.log_text().contains(" DEBUG ").then_some(())
     });

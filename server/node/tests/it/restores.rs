@@ -6,13 +6,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
+use quorate_testkit::peers::Connection;
 use zk_wire::Acl;
 use zk_wire::client::Request;
 use zk_wire::txn::TxnBody;
 
 use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::process::{Server, TIMEOUT, metric, quorate, wait_for};
-use crate::raw_client::Client;
 
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
@@ -43,20 +43,20 @@ fn upload(server: &Server, snapshot: &[u8], status: u16, says: &str) {
 }
 
 /// Returns the snapshot of a server that has `/a` and the znodes that `fill` creates.
-fn snapshot(fill: impl FnOnce(&mut Client)) -> Vec<u8> {
+fn snapshot(fill: impl FnOnce(&mut Connection)) -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(
         dir.path(),
         &format!("{SUPER}forceSync=no\nmaxSessionTimeout=60000\n"),
     );
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"then", 0).unwrap().error, 0);
     fill(&mut client);
     exchange(&server, "GET /commands/snapshot", b"").1
 }
 
 fn get(server: &Server, path: &str) -> Result<Bytes, i32> {
-    Client::connect(&server.client, None)
+    Connection::connect(&server.client, None)
         .unwrap()
         .get(path)
         .unwrap()
@@ -90,7 +90,7 @@ fn an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart() {
     let snapshot = snapshot(|_| {});
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), SUPER);
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for (path, flags) in [("/new", 0), ("/lock", 1)] {
         assert_eq!(client.create(path, b"", flags).unwrap().error, 0);
     }
@@ -154,7 +154,7 @@ fn subtree_restore_requires_data_directory_access_and_only_previews_without_yes_
         server.log_text().contains("znode=/a/large").then_some(())
     });
 
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let deletes = TxnBody::Delete {
         path: "/a/large".into(),
         container: false,
@@ -190,7 +190,7 @@ fn subtree_restore_completes_despite_leader_kill_and_concurrent_client_write() {
     let at = leader_of(&servers);
     let (leader, _) = (servers.remove(at), configs.remove(at));
     let mut command = command(&snapshot, configs[0].parent().unwrap(), &servers[0]);
-    let mut client = Client::connect(&servers[1].client, None).unwrap();
+    let mut client = Connection::connect(&servers[1].client, None).unwrap();
     let running = command.arg("--yes").stdout(Stdio::piped()).spawn().unwrap();
     let last = format!("/a/{:04}", NODES - 1);
     wait_for("a write into the subtree", || {

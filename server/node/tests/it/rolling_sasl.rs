@@ -3,9 +3,10 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 
-use crate::ensemble::{configs, wait_equal};
+use quorate_testkit::peers::Connection;
+
+use crate::ensemble::{configs, start_all, wait_equal};
 use crate::process::Server;
-use crate::raw_client::Client;
 
 /// Enables quorum SASL in three rolling restarts that begin with the server at index `first`. Every restarted server must
 /// accept a write.
@@ -19,10 +20,7 @@ fn turn_on_sasl(first: usize) {
     fs::write(&jaas, logins).unwrap();
     let mut configs = configs(dir.path());
     configs.rotate_left(first);
-    let mut servers: Vec<Server> = configs.iter().map(|config| Server::start(config)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs);
     let jaas = jaas.display();
     let steps = [
         &format!("quorum.auth.enableSasl=true\njava.security.auth.login.config={jaas}"),
@@ -36,7 +34,7 @@ fn turn_on_sasl(first: usize) {
             writeln!(file, "{lines}").unwrap();
             let mut server = Server::start(config);
             server.wait_serving();
-            let mut client = Client::connect(&server.client, None).unwrap();
+            let mut client = Connection::connect(&server.client, None).unwrap();
             let path = format!("/{step}-{index}");
             assert_eq!(client.create(&path, b"", 0).unwrap().error, 0);
             servers.push(server);

@@ -6,12 +6,12 @@ use std::time::Duration;
 use quorate_admin::balance::{LOAD_PATH, SHED_PATH};
 use quorate_testkit::peers::Client;
 use quorate_testkit::peers::client::flags;
+use quorate_testkit::peers::config::{Role, write_ensemble};
 use quorate_testkit::plain_http;
 use serde_json::{Value, json};
 
-use crate::ensemble::configs;
-use crate::limits::server;
-use crate::process::Server;
+use crate::ensemble::start_all;
+use crate::process::{Server, standalone};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -51,7 +51,7 @@ fn connected(clients: &mut [Client]) -> Vec<usize> {
 
 #[test]
 fn shed_route_spares_lock_holders_unless_asked_and_sessions_can_resume() {
-    let (server, _dir) = server("");
+    let (server, _dir) = standalone("");
     let mut clients = clients(&server);
     assert_eq!(
         request(&server, "GET", LOAD_PATH, &json!({})),
@@ -75,7 +75,7 @@ fn shed_route_spares_lock_holders_unless_asked_and_sessions_can_resume() {
 
 #[test]
 fn shed_connections_command_closes_the_percentage_with_lock_holders_last() {
-    let (server, _dir) = server("");
+    let (server, _dir) = standalone("");
     let mut clients = clients(&server);
     let reply = request(
         &server,
@@ -90,7 +90,7 @@ fn shed_connections_command_closes_the_percentage_with_lock_holders_last() {
 
 #[test]
 fn shedding_without_a_login_is_refused() {
-    let (server, _dir) = server("quorate.admin.trustLoopback=false\n");
+    let (server, _dir) = standalone("quorate.admin.trustLoopback=false\n");
     let mut clients = clients(&server);
     for (path, body) in [
         ("/commands/shed", json!({"percentage": 100})),
@@ -133,7 +133,7 @@ fn check_no_unknown_outcome(server: &str, witness: &str, close: impl FnOnce()) {
 
 #[test]
 fn write_that_is_cut_off_by_shedding_was_not_executed() {
-    let (server, _dir) = server("");
+    let (server, _dir) = standalone("");
     check_no_unknown_outcome(&server.client, &server.client, || {
         assert_eq!(
             request(&server, "POST", SHED_PATH, &json!({"count": 8})),
@@ -145,19 +145,9 @@ fn write_that_is_cut_off_by_shedding_was_not_executed() {
 #[test]
 fn stopping_observer_closes_its_connections_between_requests() {
     let dir = tempfile::tempdir().unwrap();
-    let configs = configs(dir.path());
-    for config in &configs {
-        let text = std::fs::read_to_string(config).unwrap();
-        let line = text
-            .lines()
-            .find(|line| line.starts_with("server.3="))
-            .unwrap();
-        std::fs::write(config, text.replace(line, &format!("{line}:observer"))).unwrap();
-    }
-    let mut servers: Vec<Server> = configs.iter().map(|config| Server::start(config)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let roles = [Role::Implicit, Role::Implicit, Role::Observer];
+    let configs = write_ensemble(dir.path(), &roles, "").unwrap();
+    let mut servers = start_all(&configs);
     let observer = servers.pop().unwrap();
     check_no_unknown_outcome(&observer.client.clone(), &servers[0].client, || {
         assert!(observer.terminate().success())

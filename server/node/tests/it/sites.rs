@@ -8,11 +8,11 @@ mod world;
 use std::fs;
 
 use quorate_admin::site::{Answer, REGISTRY_NODE, REGISTRY_PATH};
+use quorate_testkit::peers::Connection;
 use serde_json::{Value, json};
 use zk_wire::client::{ErrorCode, Request};
 
 use crate::process::{Server, page, wait_for};
-use crate::raw_client::Client;
 use world::{
     EAST, WEST, World, create, forced_version, has, post, register, registry, serving, survey,
     version, wait_failure,
@@ -219,7 +219,7 @@ fn site_registry_znode_accepts_only_version_checked_admin_updates_and_no_client_
     assert_eq!(write(&east[0], Some(0)), (200, Some(1)));
     assert_eq!(write(&west[0], Some(0)), (409, None));
 
-    let mut client = Client::connect(&east[0].client, None).unwrap();
+    let mut client = Connection::connect(&east[0].client, None).unwrap();
     let delete = |path: String| Request::Delete { path, version: -1 };
     let set = Request::SetData {
         path: REGISTRY_NODE.into(),
@@ -251,9 +251,9 @@ fn voters_move_to_standby_site_and_back_without_restart_or_client_disconnect() {
             .collect::<Vec<_>>()
     };
     let before = instances();
-    let mut clients: Vec<Client> = all
+    let mut clients: Vec<Connection> = all
         .iter()
-        .map(|s| Client::connect(&s.client, None).unwrap())
+        .map(|s| Connection::connect(&s.client, None).unwrap())
         .collect();
     let add = |id| (json!({"joining": [world.line(id)]}), id, true);
     let remove = |id: u8| (json!({"leaving": [id]}), id, false);

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
+use quorate_testkit::peers::{Connection, Failure};
 use zk_wire::client::{ReadOp, Request};
 
-use crate::limits::{reached, server};
-use crate::process::{Server, metric, wait_for};
-use crate::raw_client::Client;
+use crate::limits::reached;
+use crate::process::{Server, metric, standalone, wait_for};
 
 const VALUE_BYTES: usize = 1_000_000;
 
 const SMALL_BUDGET: &str = "quorate.replies.bytesMax=10000000\nmaxClientCnxns=0\n";
 
-fn connect(server: &Server) -> Client {
-    Client::connect(&server.client, None).unwrap()
+fn connect(server: &Server) -> Connection {
+    Connection::connect(&server.client, None).unwrap()
 }
 
 /// Returns a client that has created `count` large nodes.
-fn writer(server: &Server, count: usize) -> Client {
+fn writer(server: &Server, count: usize) -> Connection {
     let mut client = connect(server);
     for n in 0..count {
         let created = client.create(&format!("/{n}"), &vec![b'x'; VALUE_BYTES], 0);
@@ -47,12 +47,12 @@ fn set(n: usize) -> Request {
 }
 
 /// Sends `requests` without reading a reply, and returns the xids.
-fn request(client: &mut Client, requests: impl IntoIterator<Item = Request>) -> Vec<i32> {
+fn request(client: &mut Connection, requests: impl IntoIterator<Item = Request>) -> Vec<i32> {
     let send = |request| client.send(&request).unwrap();
     requests.into_iter().map(send).collect()
 }
 
-fn read(client: &mut Client, xid: i32) {
+fn read(client: &mut Connection, xid: i32) {
     let reply = client.read().unwrap();
     assert_eq!((reply.xid, reply.error), (xid, 0));
 }
@@ -63,9 +63,9 @@ fn closed(server: &Server) -> u64 {
 
 #[test]
 fn values_that_the_tree_has_too_do_not_count() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let _writer = writer(&server, 20);
-    let mut clients: Vec<Client> = (0..30).map(|_| connect(&server)).collect();
+    let mut clients: Vec<Connection> = (0..30).map(|_| connect(&server)).collect();
     // The replies exceed the kernel's socket buffers, so they queue up in the server.
     let sent: Vec<_> = clients
         .iter_mut()
@@ -79,9 +79,9 @@ fn values_that_the_tree_has_too_do_not_count() {
 
 #[test]
 fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let _writer = writer(&server, 100);
-    let mut clients: Vec<Client> = (0..12).map(|_| connect(&server)).collect();
+    let mut clients: Vec<Connection> = (0..12).map(|_| connect(&server)).collect();
     let sent: Vec<_> = (clients.iter_mut().enumerate())
         .map(|(first, client)| request(client, (0..20).map(|n| copy((first * 8 + n) % 100))))
         .collect();
@@ -104,7 +104,7 @@ fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
 
 #[test]
 fn client_that_sends_all_its_large_reads_and_writes_before_it_reads_gets_every_reply() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let mut client = writer(&server, 30);
     let requests = (0..30).map(get).chain([0; 100].map(set));
     for xid in request(&mut client, requests) {
@@ -119,7 +119,7 @@ fn client_that_sends_all_its_large_reads_and_writes_before_it_reads_gets_every_r
 
 #[test]
 fn slow_reader_keeps_only_its_window_of_replaced_values_alive() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let mut other = writer(&server, 60);
     let mut behind = connect(&server);
     let mut xids = request(&mut behind, (0..60).map(get)).into_iter();
@@ -135,9 +135,9 @@ fn slow_reader_keeps_only_its_window_of_replaced_values_alive() {
 
 #[test]
 fn clients_whose_replies_keep_far_too_many_replaced_values_alive_are_closed() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let mut other = writer(&server, 60);
-    let mut stalled: Vec<Client> = (0..60).map(|_| connect(&server)).collect();
+    let mut stalled: Vec<Connection> = (0..60).map(|_| connect(&server)).collect();
     for (n, client) in stalled.iter_mut().enumerate() {
         let first = request(client, [n; 20].map(get))[0];
         read(client, first);
@@ -153,7 +153,7 @@ fn clients_whose_replies_keep_far_too_many_replaced_values_alive_are_closed() {
 
 #[test]
 fn client_that_sends_thousands_of_reads_and_then_large_writes_before_it_reads_gets_every_reply() {
-    let (server, _dir) = server("");
+    let (server, _dir) = standalone("");
     let mut client = writer(&server, 1);
     assert_eq!(client.create("/1", &[0; 15_000], 0).unwrap().error, 0);
     let reads = std::iter::repeat_n(get(1), 2000);
@@ -167,7 +167,7 @@ fn client_that_sends_thousands_of_reads_and_then_large_writes_before_it_reads_ge
 
 #[test]
 fn backlog_of_an_expired_session_is_not_delivered() {
-    let (server, _dir) = server("minSessionTimeout=1000\nmaxSessionTimeout=1000\n");
+    let (server, _dir) = standalone("minSessionTimeout=1000\nmaxSessionTimeout=1000\n");
     let mut holder = writer(&server, 1);
     assert_eq!(holder.create("/lock", b"", 1).unwrap().error, 0);
     request(&mut holder, [0; 20].map(get));
@@ -179,15 +179,18 @@ fn backlog_of_an_expired_session_is_not_delivered() {
             .then_some(())
     });
     // The client's own receive buffer holds less than one reply.
-    let error = holder.read().map(|reply| reply.xid).unwrap_err();
+    let error = match holder.read().map(|reply| reply.xid) {
+        Err(Failure::Lost(error)) => error,
+        other => panic!("{other:?}"),
+    };
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
 }
 
 #[test]
 fn stalled_sockets_are_closed_when_a_reading_client_needs_their_memory() {
-    let (server, _dir) = server(SMALL_BUDGET);
+    let (server, _dir) = standalone(SMALL_BUDGET);
     let mut reader = writer(&server, 12);
-    let mut stalled: Vec<Client> = (0..12).map(|_| connect(&server)).collect();
+    let mut stalled: Vec<Connection> = (0..12).map(|_| connect(&server)).collect();
     for (n, client) in stalled.iter_mut().enumerate() {
         request(client, [n; 20].map(copy));
     }
@@ -201,7 +204,7 @@ fn stalled_sockets_are_closed_when_a_reading_client_needs_their_memory() {
 #[test]
 fn stalled_client_holds_no_shared_permits_and_is_closed_in_the_end() {
     let (server, _dir) =
-        server("globalOutstandingLimit=10\nminSessionTimeout=1000\nmaxSessionTimeout=2000\n");
+        standalone("globalOutstandingLimit=10\nminSessionTimeout=1000\nmaxSessionTimeout=2000\n");
     let mut other = writer(&server, 1);
     let mut stalled = connect(&server);
     request(&mut stalled, [0; 100].map(copy));

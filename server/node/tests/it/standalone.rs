@@ -3,10 +3,11 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::connection::{read_frame, write_frame};
 use zk_wire::client::Request;
 
 use crate::process::{Server, TIMEOUT, free_ports, page, wait_for, word, write_config};
-use crate::raw_client::{Client, read_frame, write_frame};
 
 fn start(dir: &std::path::Path) -> (Server, std::path::PathBuf) {
     let [client, admin] = free_ports();
@@ -20,7 +21,7 @@ fn start(dir: &std::path::Path) -> (Server, std::path::PathBuf) {
 fn writes_and_sessions_survive_sigkill_and_graceful_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     let (server, config) = start(dir.path());
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for n in 0..50 {
         assert_eq!(client.create(&format!("/n{n}"), b"v", 0).unwrap().error, 0);
     }
@@ -30,7 +31,7 @@ fn writes_and_sessions_survive_sigkill_and_graceful_shutdown() {
 
     let mut server = Server::start(&config);
     server.wait_serving();
-    let mut client = Client::connect(&server.client, Some(&session)).unwrap();
+    let mut client = Connection::connect(&server.client, Some(&session)).unwrap();
     assert!(!client.refused(), "the session lives on");
     for n in 0..50 {
         assert_eq!(client.get(&format!("/n{n}")).unwrap().unwrap(), "v");
@@ -43,14 +44,14 @@ fn writes_and_sessions_survive_sigkill_and_graceful_shutdown() {
 
     let mut server = Server::start(&config);
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.get("/n49").unwrap().unwrap(), "v");
     assert_eq!(
         client.get("/mine").unwrap(),
         Err(-101),
         "gone with its session"
     );
-    let gone = Client::connect(&server.client, Some(&session)).unwrap();
+    let gone = Connection::connect(&server.client, Some(&session)).unwrap();
     assert!(gone.refused() && gone.ends());
 }
 
@@ -58,7 +59,7 @@ fn writes_and_sessions_survive_sigkill_and_graceful_shutdown() {
 fn four_letter_words_and_admin_endpoints_respond() {
     let dir = tempfile::tempdir().unwrap();
     let (server, _) = start(dir.path());
-    let client = Client::connect(&server.client, None).unwrap();
+    let client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(word(&server.client, "ruok"), "imok");
     assert_eq!(word(&server.client, "ruok\r\nfoo"), "imok");
     assert_eq!(word(&server.client, "isro"), "rw");
@@ -81,7 +82,7 @@ fn four_letter_words_and_admin_endpoints_respond() {
 fn status_srvr_and_metrics_reflect_every_acknowledged_write() {
     let dir = tempfile::tempdir().unwrap();
     let (server, _) = start(dir.path());
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let mut nodes = server.status().unwrap()["nodes"].as_u64().unwrap();
     let mut create = || {
         nodes += 1;
@@ -105,7 +106,7 @@ fn status_srvr_and_metrics_reflect_every_acknowledged_write() {
 fn pipeline_of_2000_requests_exceeding_in_flight_limit_is_answered_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let (server, _) = start(dir.path());
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
     let set = Request::SetData {
         path: "/a".into(),
@@ -122,7 +123,7 @@ fn pipeline_of_2000_requests_exceeding_in_flight_limit_is_answered_in_order() {
 fn malformed_bytes_close_only_connection_that_sent_them() {
     let dir = tempfile::tempdir().unwrap();
     let (server, _) = start(dir.path());
-    let mut good = Client::connect(&server.client, None).unwrap();
+    let mut good = Connection::connect(&server.client, None).unwrap();
     for raw in [
         &[0xff, 0xff, 0xff, 0xff][..],
         &[0x7f, 0xff, 0xff, 0xff],

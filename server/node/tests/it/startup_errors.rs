@@ -61,7 +61,7 @@ fn data_directory_of_another_ensemble_exits_with_3_and_names_both_ids() {
     let mut server = Server::start(&config);
     server.wait_serving();
     assert!(server.terminate().success());
-    std::fs::remove_file(config.with_extension("log")).unwrap();
+    std::fs::remove_file(config.with_file_name("server.log")).unwrap();
     let config = write_config(dir.path(), client, admin, "quorate.ensembleId=two\n");
     check(&config, &[], 3, &["quorate.identity", "one", "two"]);
 }

@@ -1,15 +1,14 @@
 //! Tests that a running server reports the size of its data and its largest subtrees.
 
+use quorate_testkit::peers::Connection;
 use serde_json::Value;
 
-use crate::limits::server;
-use crate::process::{metric, page, quorate};
-use crate::raw_client::Client;
+use crate::process::{metric, page, quorate, standalone};
 
 #[test]
 fn subtrees_command_requires_admin_token_and_lists_largest_subtree_first() {
-    let (server, dir) = server("quorate.admin.trustLoopback=false\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let (server, dir) = standalone("quorate.admin.trustLoopback=false\n");
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let queue = "/app/a+b &\u{202e}c";
     for path in ["/app", queue] {
         assert_eq!(client.create(path, b"", 0).unwrap().error, 0);
@@ -53,8 +52,8 @@ fn subtrees_command_requires_admin_token_and_lists_largest_subtree_first() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn capacity_usage_is_always_reported_and_limits_only_when_enforced() {
     for is_enforced in [true, false] {
-        let (server, _dir) = server(&format!("quorate.enforceCapacity={is_enforced}\n"));
-        let mut client = Client::connect(&server.client, None).unwrap();
+        let (server, _dir) = standalone(&format!("quorate.enforceCapacity={is_enforced}\n"));
+        let mut client = Connection::connect(&server.client, None).unwrap();
         assert_eq!(client.create("/a", &vec![0; 500_000], 0).unwrap().error, 0);
         let capacity = &server.status().unwrap()["capacity"];
         let metrics = page(&server.admin, "/metrics");

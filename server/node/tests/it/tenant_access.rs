@@ -11,8 +11,7 @@ use quorate_testkit::peers::Client;
 use zk_wire::client::ConnectResponse;
 use zk_wire::client::connect::session_password;
 
-use crate::limits::server;
-use crate::process::{Server, TIMEOUT, word};
+use crate::process::{Server, TIMEOUT, standalone, word};
 use crate::tenants::{anonymous, password_login, provision};
 
 const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n4lw.commands.whitelist=*\nquorate.admin.trustLoopback=true\n\
@@ -64,7 +63,7 @@ fn log_in(server: &Server, caller: Option<&str>) -> Option<Client> {
 
 /// Returns a server on which the tenant `solr` has written a node with a password that is now revoked.
 fn shared_server() -> (Server, tempfile::TempDir) {
-    let (server, dir) = server(SETTINGS);
+    let (server, dir) = standalone(SETTINGS);
     let protected = |name, password| Provision {
         protects_tree: true,
         protects_sessions: Some(true),
@@ -184,7 +183,7 @@ fn only_the_current_password_and_an_administrator_reach_a_tenants_data_on_any_po
 
 #[test]
 fn protected_session_cannot_be_resumed_from_its_id_and_sessions_survive_both_switches() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     let switch = |is_on| {
         let protects_sessions = Some(is_on);
         provision(

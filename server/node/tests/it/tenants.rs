@@ -13,8 +13,7 @@ use quorate_testkit::plain_http;
 use sha1::{Digest, Sha1};
 use zk_wire::digest_md5::client_verifier;
 
-use crate::limits::server;
-use crate::process::{Server, quorate, wait_for};
+use crate::process::{Server, quorate, standalone, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -99,7 +98,7 @@ fn code<T>(result: Result<T, Failure>) -> Option<i32> {
 
 #[test]
 fn rotated_tenant_password_keeps_access_to_old_nodes_and_the_old_one_works_until_revoked() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     for scheme in ["digest", "sasl"] {
         let (name, path) = (scheme, format!("/{scheme}/data"));
         let writes = |password| {
@@ -137,7 +136,7 @@ fn rotated_tenant_password_keeps_access_to_old_nodes_and_the_old_one_works_until
 
 #[test]
 fn tenant_quota_is_enforced_by_default_and_neither_the_tenant_nor_others_can_lift_it() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     let limited = Provision {
         nodes_max: Some(2),
         bytes_max: Some(10),
@@ -170,7 +169,7 @@ fn tenant_quota_is_enforced_by_default_and_neither_the_tenant_nor_others_can_lif
 
 #[test]
 fn reader_tenant_can_read_but_not_change_the_root_of_another() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     let readers = vec![("tenant".to_owned(), "shop/b".to_owned())];
     provision(
         &server,
@@ -196,7 +195,7 @@ fn reader_tenant_can_read_but_not_change_the_root_of_another() {
 
 #[test]
 fn ordinary_client_cannot_create_the_registry_of_tenants() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     assert_eq!(
         code(anonymous(&server).create("/zookeeper/tenants", b"", flags::PERSISTENT)),
         Some(NO_AUTH)
@@ -205,7 +204,7 @@ fn ordinary_client_cannot_create_the_registry_of_tenants() {
 
 #[test]
 fn tenant_data_is_deleted_only_after_its_last_ephemeral_node_is_gone() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     provision(&server, "a", Provision::default());
     let mut holder = anonymous(&server);
     holder.create("/a/lock", b"", flags::EPHEMERAL).unwrap();
@@ -224,7 +223,7 @@ fn tenant_data_is_deleted_only_after_its_last_ephemeral_node_is_gone() {
 
 #[test]
 fn no_lock_can_be_taken_once_a_deletion_has_begun_and_a_new_tenant_lifts_that_fence() {
-    let (server, _dir) = server(SETTINGS);
+    let (server, _dir) = standalone(SETTINGS);
     provision(&server, "a", Provision::default());
     let mut client = anonymous(&server);
     for _ in 0..3 {
@@ -249,7 +248,7 @@ fn no_lock_can_be_taken_once_a_deletion_has_begun_and_a_new_tenant_lifts_that_fe
 
 #[test]
 fn root_that_is_restored_from_the_backup_is_its_tenants_again() {
-    let (server, dir) = server(SETTINGS);
+    let (server, dir) = standalone(SETTINGS);
     let url = format!("file://{}/backup", dir.path().display());
     let run = |arguments: &[&str]| {
         let mut command = quorate();

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use quorate_testkit::peers::connection::{self, Stream};
+use quorate_testkit::peers::{Connection, Failure};
 use quorate_testkit::pki::{Authority, SignedCertificate, client_config, client_config_of};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::ClientConfig;
 use zk_wire::client::Request;
 
 use crate::keeper_handshakes::{VARIANTS, check_session};
 use crate::process::{Server, free_ports, metric, wait_for, write_config};
-use crate::raw_client::{Client, Stream};
 
 /// A running server with a TLS client port, its directory, and the CA that it trusts.
 struct Setup {
@@ -59,9 +59,9 @@ impl Setup {
     }
 
     /// Opens a session over TLS.
-    fn connect(&self, config: &Arc<ClientConfig>) -> std::io::Result<Client> {
-        let (socket, stream) = dial(&self.secure, config)?;
-        Client::open(socket, stream, None)
+    fn connect(&self, config: &Arc<ClientConfig>) -> Result<Connection, Failure> {
+        let stream = dial(&self.secure, config)?;
+        Connection::open(stream, None)
     }
 
     /// Waits for a line of the log with all `parts`; returns it.
@@ -86,15 +86,8 @@ impl Setup {
     }
 }
 
-fn dial(
-    address: &str,
-    config: &Arc<ClientConfig>,
-) -> std::io::Result<(TcpStream, Box<dyn Stream>)> {
-    let socket = TcpStream::connect(address)?;
-    let name = ServerName::try_from("127.0.0.1").unwrap();
-    let tls = ClientConnection::new(config.clone(), name).map_err(std::io::Error::other)?;
-    let stream = StreamOwned::new(tls, socket.try_clone()?);
-    Ok((socket, Box::new(stream)))
+fn dial(address: &str, config: &Arc<ClientConfig>) -> std::io::Result<Box<dyn Stream>> {
+    connection::tls(TcpStream::connect(address)?, config.clone(), "127.0.0.1")
 }
 
 #[test]
@@ -106,7 +99,7 @@ fn client_with_trusted_certificate_can_read_and_write() {
         .unwrap();
     assert_eq!(client.create("/a", b"over TLS", 0).unwrap().error, 0);
     assert_eq!(client.get("/a").unwrap().unwrap(), &b"over TLS"[..]);
-    let mut plain = Client::connect(&setup.server.client, None).unwrap();
+    let mut plain = Connection::connect(&setup.server.client, None).unwrap();
     assert_eq!(plain.get("/a").unwrap().unwrap(), &b"over TLS"[..]);
     assert_eq!(setup.metric("unsuccessful_handshake"), 0);
     assert_eq!(setup.metric("outstanding_tls_handshake"), 0);
@@ -125,8 +118,8 @@ fn session_requests_succeed_over_tls_with_each_keeper_handshake_variant() {
     let alice = setup.authority.sign("alice", 2090);
     let config = client_config(&setup.authority, Some(&alice));
     for variant in VARIANTS {
-        let (socket, stream) = dial(&setup.secure, &config).unwrap();
-        check_session(&socket, stream, variant);
+        let stream = dial(&setup.secure, &config).unwrap();
+        check_session(stream, variant);
     }
 }
 
@@ -150,15 +143,15 @@ fn rejected_handshakes_are_logged_with_client_address_and_reason() {
         ),
     ] {
         let config = client_config(&setup.authority, own);
-        let (socket, stream) = dial(&setup.secure, &config).unwrap();
-        let from = socket.local_addr().unwrap().to_string();
-        assert!(Client::open(socket, stream, None).is_err(), "{reason}");
+        let stream = dial(&setup.secure, &config).unwrap();
+        let from = stream.socket().local_addr().unwrap().to_string();
+        assert!(Connection::open(stream, None).is_err(), "{reason}");
         setup.logged(&[&format!("TLS client {from} refused: "), reason]);
     }
     // A client that does not trust this server.
-    let (socket, stream) = dial(&setup.secure, &client_config(&other, None)).unwrap();
-    let from = socket.local_addr().unwrap().to_string();
-    assert!(Client::open(socket, stream, None).is_err());
+    let stream = dial(&setup.secure, &client_config(&other, None)).unwrap();
+    let from = stream.socket().local_addr().unwrap().to_string();
+    assert!(Connection::open(stream, None).is_err());
     setup.logged(&[
         &from,
         "does not accept this server's certificate (alert UnknownCA)",
@@ -166,7 +159,7 @@ fn rejected_handshakes_are_logged_with_client_address_and_reason() {
     // A plaintext client on the TLS port.
     let socket = TcpStream::connect(&setup.secure).unwrap();
     let from = socket.local_addr().unwrap().to_string();
-    assert!(Client::open(socket.try_clone().unwrap(), Box::new(socket), None).is_err());
+    assert!(Connection::open(Box::new(socket), None).is_err());
     setup.logged(&[&from, "does not use TLS, which this port requires"]);
     assert_eq!(setup.metric("unsuccessful_handshake"), 4);
     assert_eq!(setup.metric("auth_failed_count"), 3);
@@ -214,9 +207,9 @@ fn v1_client_certificates_get_same_validation_as_v3() {
             (stolen, "does not have the private key of its certificate"),
         ] {
             let config = client_config_of(authority, Some(&own), &[version]);
-            let (socket, stream) = dial(&setup.secure, &config).unwrap();
-            let from = socket.local_addr().unwrap().to_string();
-            assert!(Client::open(socket, stream, None).is_err(), "{reason}");
+            let stream = dial(&setup.secure, &config).unwrap();
+            let from = stream.socket().local_addr().unwrap().to_string();
+            assert!(Connection::open(stream, None).is_err(), "{reason}");
             let line = setup.logged(&[&format!("TLS client {from} refused: ")]);
             assert!(line.contains(reason), "{line}");
         }
@@ -229,8 +222,8 @@ fn unified_port_serves_plaintext_tls_and_four_letter_words() {
     let address = &setup.server.client;
     let alice = setup.authority.sign("alice", 2090);
     for own in [None, Some(&alice)] {
-        let (socket, stream) = dial(address, &client_config(&setup.authority, own)).unwrap();
-        let mut client = Client::open(socket, stream, None).unwrap();
+        let stream = dial(address, &client_config(&setup.authority, own)).unwrap();
+        let mut client = Connection::open(stream, None).unwrap();
         assert_eq!(
             client
                 .call(&Request::WhoAmI)
@@ -239,13 +232,11 @@ fn unified_port_serves_plaintext_tls_and_four_letter_words() {
             0
         );
     }
-    let mut plain = Client::connect(address, None).unwrap();
+    let mut plain = Connection::connect(address, None).unwrap();
     assert_eq!(plain.create("/p", b"", 0).unwrap().error, 0);
     for tls in [false, true] {
         let mut stream: Box<dyn Stream> = if tls {
-            dial(address, &client_config(&setup.authority, None))
-                .unwrap()
-                .1
+            dial(address, &client_config(&setup.authority, None)).unwrap()
         } else {
             Box::new(TcpStream::connect(address).unwrap())
         };
@@ -256,8 +247,8 @@ fn unified_port_serves_plaintext_tls_and_four_letter_words() {
     }
     // With `clientAuth=want` a certificate is optional, but an untrusted one is still rejected.
     let eve = Authority::new("other").sign("eve", 2090);
-    let (socket, stream) = dial(address, &client_config(&setup.authority, Some(&eve))).unwrap();
-    assert!(Client::open(socket, stream, None).is_err());
+    let stream = dial(address, &client_config(&setup.authority, Some(&eve))).unwrap();
+    assert!(Connection::open(stream, None).is_err());
 }
 
 /// A background thread that writes continuously on one session until it is stopped, and counts its writes.
@@ -268,7 +259,7 @@ struct WriteLoad {
 }
 
 impl WriteLoad {
-    fn start(mut client: Client) -> Self {
+    fn start(mut client: Connection) -> Self {
         let (stop, writes) = (
             Arc::new(AtomicBool::new(false)),
             Arc::new(AtomicU64::new(0)),
@@ -422,8 +413,8 @@ fn kubernetes_tls_secret_directory_works_as_key_and_trust_store() {
     let mut server = Server::start(&write_config(dir.path(), client, admin, &lines));
     server.wait_serving();
     let config = client_config(&setup.authority, Some(&signed));
-    let (socket, stream) = dial(&format!("127.0.0.1:{secure}"), &config).unwrap();
-    Client::open(socket, stream, None).unwrap();
+    let stream = dial(&format!("127.0.0.1:{secure}"), &config).unwrap();
+    Connection::open(stream, None).unwrap();
 }
 
 #[test]

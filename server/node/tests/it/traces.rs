@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_testkit::peers::Connection;
 use quorate_tracing_setup::testing::{Span, TestCollector};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
 use crate::ensemble::{configs, leader_of, start_all};
 use crate::process::{Server, free_ports, metric, run_refused, wait_for, write_config};
-use crate::raw_client::Client;
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -44,7 +44,7 @@ fn follower_exports_stage_spans_for_write_but_not_for_read() {
     // With the other follower paused, a commit needs the traced follower's log write, so its `log` span ends within the
     // request.
     servers[(leader + 2) % 3].signal(Signal::STOP);
-    let mut client = Client::connect(&servers[follower].client, None).unwrap();
+    let mut client = Connection::connect(&servers[follower].client, None).unwrap();
     let created = client.create("/orders", b"v", 0).unwrap();
     assert_eq!(created.error, 0);
     assert_eq!(client.get("/none").unwrap(), Err(-101));
@@ -94,7 +94,7 @@ fn unreachable_collector_is_logged_and_does_not_fail_requests() {
         format!("quorate.traces.endpoint=http://127.0.0.1:{nobody}\nquorate.traces.ratio=1\n");
     let mut server = Server::start(&write_config(dir.path(), client, admin, &lines));
     server.wait_serving();
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     for n in 0..100 {
         let made = client.create(&format!("/n{n}"), b"", 0).unwrap();
         assert_eq!(made.error, 0);

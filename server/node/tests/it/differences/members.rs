@@ -3,33 +3,26 @@
 
 use std::path::Path;
 
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::{self, Role};
+use quorate_testkit::peers::server::Ports;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 
-use crate::process::{Server, free_ports, run_refused, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, run_refused, wait_for};
 
 const NO_AUTH: i32 = -102;
 
 /// Starts a one-server ensemble with `lines`. Also returns a reconfig request that adds an observer, which is never started.
 fn one_of_one(dir: &Path, lines: &str) -> (Server, Request) {
-    let [
-        client,
-        admin,
-        quorum,
-        election,
-        other_quorum,
-        other_election,
-        other,
-    ] = free_ports();
-    let lines = format!("standaloneEnabled=false\nserver.1=127.0.0.1:{quorum}:{election}\n{lines}");
-    let config = write_config(dir, client, admin, &lines);
-    std::fs::write(dir.join("data/myid"), "1\n").unwrap();
+    let (ports, other) = (Ports::free().unwrap(), Ports::free().unwrap());
+    let lines = format!("standaloneEnabled=false\n{}\n{lines}", ports.member_line(1));
+    let config = config::write_member(dir, 1, ports, &lines).unwrap();
     let mut server = Server::start(&config);
     server.wait_serving();
-    let observer = format!("127.0.0.1:{other_quorum}:{other_election}:observer;{other}");
+    let observer = other.member_line(2).with_role(Role::Observer);
     let joins = Request::Reconfig(ReconfigRequest {
-        joining: Some(format!("server.2={observer}")),
+        joining: Some(format!("{observer};{}", other.client)),
         leaving: None,
         new_members: None,
         from_config: -1,
@@ -41,7 +34,7 @@ fn one_of_one(dir: &Path, lines: &str) -> (Server, Request) {
 fn reconfig_is_enabled_by_default_but_needs_write_permission_on_config_node() {
     let dir = tempfile::tempdir().unwrap();
     let (server, joins) = one_of_one(dir.path(), "");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     let config = client.get("/zookeeper/config").unwrap().unwrap();
     assert!(config.ends_with(b"\nversion=0"), "{config:?}");
     assert_eq!(client.call(&joins).unwrap().error, NO_AUTH);
@@ -51,7 +44,7 @@ fn reconfig_is_enabled_by_default_but_needs_write_permission_on_config_node() {
 fn hand_edited_dynamic_config_fails_startup_and_error_names_file() {
     let dir = tempfile::tempdir().unwrap();
     let (server, joins) = one_of_one(dir.path(), "skipACL=yes\n");
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.call(&joins).unwrap().error, 0);
     let config = dir.path().join("zoo.cfg");
     let file = wait_for("the list of members", || {

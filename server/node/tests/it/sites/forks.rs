@@ -3,6 +3,7 @@
 use std::fs;
 
 use quorate_admin::site::REGISTRY_PATH;
+use quorate_testkit::peers::Connection;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -10,7 +11,6 @@ use super::world::{EAST, World, create, has, post, survey, version};
 use super::{epoch, primary_and_standby, wait_fenced};
 use crate::forced_recovery::wait_in_log;
 use crate::process::{Server, quorate, wait_for};
-use crate::raw_client::Client;
 
 /// Whether a log that the server has set aside contains `path`.
 fn has_set_aside(world: &World, id: u8, path: &str) -> bool {
@@ -89,7 +89,7 @@ fn old_primary_stops_serving_after_standby_promotion_even_with_one_way_connectiv
     promoted.signal(Signal::STOP);
     let east = world.start_voters(&EAST, &unreachable(&world, &[21]));
     create(&east[0], "/only-east");
-    let client = Client::connect(&east[0].client, None).unwrap();
+    let client = Connection::connect(&east[0].client, None).unwrap();
     promoted.signal(Signal::CONT);
     assert!(client.ends());
     for server in &east {

@@ -8,22 +8,16 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 
 use quorate_admin::site::{REGISTRY_PATH, SURVEY_PATH, Survey};
+use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::write_member;
+use quorate_testkit::peers::server::Ports;
 use serde_json::{Value, json};
 
-use crate::process::{Server, TIMEOUT, free_ports, wait_for, write_config};
-use crate::raw_client::Client;
+use crate::process::{Server, TIMEOUT, wait_for, write_config};
 
 /// The server ids of the first site. `WEST` has those of the second.
 pub(super) const EAST: [u8; 3] = [11, 12, 13];
 pub(super) const WEST: [u8; 2] = [1, 21];
-
-#[derive(Clone, Copy)]
-pub(super) struct Ports {
-    pub(super) client: u16,
-    pub(super) admin: u16,
-    pub(super) quorum: u16,
-    pub(super) election: u16,
-}
 
 pub(super) struct World {
     dir: tempfile::TempDir,
@@ -32,18 +26,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new() -> Self {
-        let reserve = |id| {
-            let [client, admin, quorum, election] = free_ports();
-            (
-                id,
-                Ports {
-                    client,
-                    admin,
-                    quorum,
-                    election,
-                },
-            )
-        };
+        let reserve = |id| (id, Ports::free().unwrap());
         let world = Self {
             dir: tempfile::tempdir().unwrap(),
             ports: EAST.into_iter().chain(WEST).map(reserve).collect(),
@@ -72,13 +55,11 @@ impl World {
     }
 
     pub(super) fn line(&self, id: u8) -> String {
-        let Ports {
-            client,
-            quorum,
-            election,
-            ..
-        } = self.ports[&id];
-        format!("server.{id}=127.0.0.1:{quorum}:{election};127.0.0.1:{client}")
+        let ports = self.ports[&id];
+        ports
+            .member_line(id)
+            .with_client_port(ports.client)
+            .to_string()
     }
 
     pub(super) fn members(&self, ids: &[u8]) -> String {
@@ -154,10 +135,8 @@ impl World {
     /// Starts static members that belong to no site, like servers outside Kubernetes, and waits until they serve.
     pub(super) fn start_external(&self, ids: &[u8], lines: &str) -> Vec<Server> {
         serving(ids.iter().map(|id| {
-            let (home, own) = (self.home(*id), self.ports[id]);
-            let config = write_config(&home, own.client, own.admin, &(self.members(ids) + lines));
-            fs::write(home.join("data/myid"), id.to_string()).unwrap();
-            Server::start(&config)
+            let lines = self.members(ids) + lines;
+            Server::start(&write_member(&self.home(*id), *id, self.ports[id], &lines).unwrap())
         }))
     }
 }
@@ -245,12 +224,12 @@ pub(super) fn wait_failure(server: &Server, text: &str) -> Value {
 }
 
 pub(super) fn create(server: &Server, path: &str) {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create(path, b"v", 0).unwrap().error, 0, "{path}");
 }
 
 /// Whether the znode exists. Opening the session is a write, so the server has applied all earlier ones.
 pub(super) fn has(server: &Server, path: &str) -> bool {
-    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut client = Connection::connect(&server.client, None).unwrap();
     client.get(path).unwrap().is_ok()
 }
