@@ -296,8 +296,15 @@ impl Parameters {
             true => (1..=self.servers).collect(),
             false => self.like_apache,
         };
+        // A vote moves only after a learner has caught up under load. The leader needs `initLimit` within one epoch to
+        // find that segments of the log are too slow for that, and rollovers go on after the faults have ended.
+        let epoch_len_min = match migrates && self.storage.has_backups {
+            true => 200,
+            false => 0,
+        };
         Self {
             operation,
+            roll_over_at: self.roll_over_at.max(epoch_len_min),
             spares: if migrates { self.servers } else { 0 },
             like_apache: without_transfer,
             reconfigs: false,
