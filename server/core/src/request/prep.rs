@@ -128,28 +128,8 @@ pub(crate) fn prepare(
             }
         },
         Write::Refused(code) => Err(*code),
-        Write::Client(Request::Multi(ops)) => prep.multi(ops, |prep, op, bodies| {
-            bodies.push(prep.multi_op(op)?);
-            Ok(())
-        }),
-        Write::Client(request @ Request::KeeperWrite(batch)) => {
-            prep.keeper_write(request, batch.parts())
-        }
-        Write::Client(Request::Create { create, op }) => prep.create(create, *op),
-        Write::Client(Request::Delete { path, version }) => prep.delete(path, *version),
-        Write::Client(Request::SetData {
-            path,
-            data,
-            version,
-        }) => prep.set_data(path, data.as_ref(), *version),
-        Write::Client(Request::SetAcl { path, acl, version }) => {
-            prep.set_acl(path, acl.as_deref(), *version)
-        }
-        Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
-        Write::Client(Request::Restore(body)) => prep.restore(body),
+        Write::Client(request) => prep.client_write(request),
         Write::DeleteContainer { path } => prep.delete_container(path),
-        // Reads have no transaction. A learner that forwards a read gets an error.
-        Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
     // A reconfiguration may be the way to add larger servers.
     if matches!(write, Write::Client(Request::Reconfig(_))) {
@@ -176,6 +156,48 @@ struct Prep<'a> {
 }
 
 impl Prep<'_> {
+    /// Builds the transaction of a client's request. The match has no wildcard, so that a new request does not compile
+    /// until it is listed here.
+    fn client_write(&mut self, request: &Request) -> Result<TxnBody, ErrorCode> {
+        match request {
+            Request::Multi(ops) => self.multi(ops, |prep, op, bodies| {
+                bodies.push(prep.multi_op(op)?);
+                Ok(())
+            }),
+            Request::KeeperWrite(batch) => self.keeper_write(request, batch.parts()),
+            Request::Create { create, op } => self.create(create, *op),
+            Request::Delete { path, version } => self.delete(path, *version),
+            Request::SetData {
+                path,
+                data,
+                version,
+            } => self.set_data(path, data.as_ref(), *version),
+            Request::SetAcl { path, acl, version } => self.set_acl(path, acl.as_deref(), *version),
+            Request::Reconfig(request) => self.reconfig(request),
+            Request::Restore(body) => self.restore(body),
+            // A learner that forwards one of these gets an error. A close arrives as `Write::CloseSession`.
+            Request::Exists { .. }
+            | Request::GetData { .. }
+            | Request::GetAcl { .. }
+            | Request::GetChildren { .. }
+            | Request::GetChildren2 { .. }
+            | Request::Sync { .. }
+            | Request::MultiRead(_)
+            | Request::KeeperRead(_)
+            | Request::SetWatches(_)
+            | Request::CheckWatches { .. }
+            | Request::RemoveWatches { .. }
+            | Request::AddWatch { .. }
+            | Request::GetEphemerals { .. }
+            | Request::GetAllChildrenNumber { .. }
+            | Request::WhoAmI
+            | Request::Auth { .. }
+            | Request::Sasl { .. }
+            | Request::Ping
+            | Request::CloseSession => Err(ErrorCode::Unimplemented),
+        }
+    }
+
     /// Whether a request's transaction is within the size limit. The leader must check this too, because Apache
     /// learners forward requests without checking it.
     fn fits(&self, request: &Request) -> bool {
