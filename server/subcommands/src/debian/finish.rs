@@ -212,7 +212,7 @@ fn change_unit() -> io::Result<()> {
             SERVICE,
         ],
     )?;
-    if unit.contains("zookeeper") || !unit.contains(NEW_CONF) {
+    if !is_switched(&unit) {
         return refuse(format!(
             "another drop-in of {SERVICE} sets its user, group or command; remove those lines, which `systemctl cat {SERVICE}` shows"
         ));
@@ -230,6 +230,20 @@ fn change_unit() -> io::Result<()> {
         ],
     )
     .map(drop)
+}
+
+/// Whether the output of `systemctl show` has the new user and configuration, and not the group that a purge removes.
+fn is_switched(properties: &str) -> bool {
+    let values = |name: &'static str| {
+        let all = properties.lines().filter_map(|line| line.split_once('='));
+        all.filter_map(move |(key, value)| (key == name).then_some(value))
+    };
+    let groups = values("Group").chain(values("SupplementaryGroups"));
+    let mut groups = groups.flat_map(str::split_whitespace);
+    let config = format!("{NEW_CONF}/zoo.cfg");
+    values("User").eq(["quorate"])
+        && !groups.any(|group| group == "zookeeper")
+        && values("ExecStart").any(|command| command.contains(&config))
 }
 
 /// Reverts any number of the steps of [`switch`], and starts the service as before.
@@ -309,6 +323,23 @@ fn with_new_paths(text: &[u8], moves: &[(&str, &str)]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unit_is_switched_only_with_the_new_user_and_configuration_and_without_the_old_group() {
+        let switched = format!(
+            "ExecStart={{ path=/usr/bin/quorate ; argv[]=/usr/bin/quorate serve {NEW_CONF}/zoo.cfg ; }}\n\
+             User=quorate\nGroup=\nSupplementaryGroups=zookeeper-keys\n"
+        );
+        assert!(is_switched(&switched));
+        for (old, new) in [
+            ("User=quorate", "User=other"),
+            ("Group=\n", "Group=zookeeper\n"),
+            ("zookeeper-keys", "ssl-cert zookeeper"),
+            (NEW_CONF, OLD_CONF),
+        ] {
+            assert!(!is_switched(&switched.replace(old, new)), "{new}");
+        }
+    }
 
     #[test]
     fn only_whole_paths_are_replaced() {
