@@ -7,8 +7,7 @@ groups:
       - alert: ZkBackupLate
         expr: |
           time() - max by (namespace, ensemble) (zke_backup_archived_at_seconds) > $(backupLate.seconds)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[30m])
+          $(unlessStopped 30m)
         for: $(backupLate.for)
         labels:
           severity: warning
@@ -20,8 +19,7 @@ groups:
       - alert: ZkBackupLate
         expr: |
           time() - max by (namespace, ensemble) (zke_backup_archived_at_seconds) > $(backupLate.criticalSeconds)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[30m])
+          $(unlessStopped 30m)
         for: $(backupLate.for)
         labels:
           severity: critical
@@ -33,8 +31,7 @@ groups:
       - alert: ZkBackupFailing
         expr: |
           max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False", reason!="BackupGap"}) == 1
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[10m])
+          $(unlessStopped 10m)
         for: $(backupFailing.for)
         labels:
           severity: warning
@@ -55,8 +52,7 @@ groups:
       - alert: ZkBackupUnproven
         expr: |
           time() - max by (namespace, ensemble) (zke_backup_proven_at_seconds) > $(backupUnproven.seconds)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[30m])
+          $(unlessStopped 30m)
         for: $(backupUnproven.for)
         labels:
           severity: warning

@@ -16,8 +16,7 @@ groups:
               / (zke_certificate_not_after_seconds - zke_certificate_not_before_seconds)
             ) < $(certificateExpiring.ratio)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(certificateExpiring.for)
         labels:
           severity: warning
@@ -40,8 +39,7 @@ groups:
               / (zke_certificate_not_after_seconds - zke_certificate_not_before_seconds)
             ) < $(certificateExpiring.criticalRatio)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(certificateExpiring.for)
         labels:
           severity: critical

@@ -22,8 +22,7 @@ groups:
           and on (namespace, ensemble)
             ensemble:zk_epoch:current - min_over_time(ensemble:zk_epoch:current[$(electionChurn.window)])
             >= $(electionChurn.elections)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(electionChurn.window)])
+          $(unlessStopped $(electionChurn.window))
         labels:
           severity: warning
         annotations:
@@ -42,8 +41,7 @@ groups:
           and on (namespace, ensemble)
             ensemble:zk_epoch:current - min_over_time(ensemble:zk_epoch:current[$(electionChurn.window)])
             >= $(electionChurn.criticalElections)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(electionChurn.window)])
+          $(unlessStopped $(electionChurn.window))
         labels:
           severity: critical
         annotations:
@@ -72,8 +70,7 @@ groups:
               ) > 0
               unless on (namespace, ensemble, pod) zke_member_info{role="observer"}
             ) > 1
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[1h])
+          $(unlessStopped 1h)
         for: $(electionSlow.for)
         labels:
           severity: warning
@@ -86,8 +83,7 @@ groups:
       - alert: ZkHandOverFailed
         expr: |
           sum by (namespace, ensemble) (increase(zk_hand_overs_failed_total[$(leadershipTransferFailed.window)])) > 0
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(leadershipTransferFailed.window)])
+          $(unlessStopped $(leadershipTransferFailed.window))
         labels:
           severity: info
         annotations:

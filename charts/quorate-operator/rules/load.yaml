@@ -25,8 +25,7 @@ groups:
             sum by (namespace, ensemble, pod) (increase(zk_limit_reached_total{limit=~"connections.*"}[5m]))
             > $(connectionsRejected.connections)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[5m])
+          $(unlessStopped 5m)
         for: $(connectionsRejected.for)
         labels:
           severity: warning
@@ -40,8 +39,7 @@ groups:
         expr: |
           sum by (namespace, ensemble, pod, limit) (increase(zk_limit_reached_total{limit!~"connections.*"}[5m]))
           > $(limitReached.times)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[5m])
+          $(unlessStopped 5m)
         for: $(limitReached.for)
         labels:
           severity: warning
@@ -64,8 +62,7 @@ groups:
             max by (namespace, ensemble) (
               sum by (namespace, ensemble, pod) (increase(zk_sessions_expired_total[5m]))
             ) > $(sessionExpiryBurst.sessions)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[10m])
+          $(unlessStopped 10m)
         for: $(sessionExpiryBurst.for)
         labels:
           severity: critical

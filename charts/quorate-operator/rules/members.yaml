@@ -46,8 +46,7 @@ groups:
             unless on (namespace, ensemble, member)
               member:zk_member_lag_seconds:placed > $(voterSyncLag.syncSeconds)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(voterSyncLag.window)])
+          $(unlessStopped $(voterSyncLag.window))
         for: $(voterSyncLag.for)
         labels:
           severity: warning
@@ -61,8 +60,7 @@ groups:
         expr: |
           quantile_over_time(0.5, member:zk_member_lag_seconds:placed{role="voter"}[$(voterSyncLag.window)])
           > $(voterSyncLag.seconds)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(voterSyncLag.window)])
+          $(unlessStopped $(voterSyncLag.window))
         for: $(voterSyncLag.criticalFor)
         labels:
           severity: critical
@@ -90,8 +88,7 @@ groups:
             unless on (namespace, ensemble, member)
               member:zk_member_lag_seconds:placed > $(observerSyncLag.syncSeconds)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(observerSyncLag.window)])
+          $(unlessStopped $(observerSyncLag.window))
         for: $(observerSyncLag.for)
         labels:
           severity: warning
@@ -107,8 +104,7 @@ groups:
             quantile_over_time(0.5,
               member:zk_member_lag_seconds:placed{role="observer", zone!=""}[$(observerSyncLag.window)])
           ) > $(observerSyncLag.seconds)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[$(observerSyncLag.window)])
+          $(unlessStopped $(observerSyncLag.window))
         for: $(observerSyncLag.criticalFor)
         labels:
           severity: critical

@@ -1,10 +1,8 @@
 # The chart replaces $(ALERT.NAME) with the value under monitoring.rules.thresholds. Recording rules are in the same
 # group as the alerts that use them, because Prometheus evaluates groups at different times.
 #
-# Alerts exclude an ensemble whose operation was recently Stopped or Starting. The range is at least two minutes, to bridge
-# an operator failover. Starting ends after ten minutes, so an ensemble that does not come back still alerts. The
-# operator also exports Stopped while the namespace is being deleted. Restarts and scaling mute nothing, because they may
-# wait for days.
+# $(unlessStopped RANGE), on a line of its own, excludes ensembles that were stopped within RANGE: see
+# quorate-operator.unlessStopped in templates/_helpers.tpl.
 groups:
   - name: quorate.quorum
     rules:
@@ -67,8 +65,7 @@ groups:
           unless ensemble:zk_serving_learners:count
           unless ensemble:zke_site_voters:quorum_elsewhere
           unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(noLeader.for)
         labels:
           severity: critical
@@ -108,8 +105,7 @@ groups:
             ensemble:zke_site_voters:quorum_elsewhere
             unless on (namespace, ensemble) (zk_serving unless on (namespace, ensemble) ensemble:zk_serving_learners:count)
           )
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(quorumLost.for)
         labels:
           severity: critical
@@ -126,8 +122,7 @@ groups:
           == on (namespace, ensemble) floor(ensemble:zk_config_voters:last / 2) + 1
           and on (namespace, ensemble) ensemble:zk_config_voters:last > 2
           unless on (namespace, ensemble) (member:zk_member_synced:voter unless member:zk_member_synced:voter offset 30s)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(quorumAtRisk.for)
         labels:
           severity: warning
@@ -176,8 +171,7 @@ groups:
       - alert: ZkMemberBlocked
         expr: |
           max by (namespace, ensemble, pod, reason) (zk_blocked) == 1
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(memberBlocked.for)
         labels:
           severity: critical

@@ -11,8 +11,7 @@ groups:
       - alert: ZkTenantQuotaLow
         expr: |
           tenant:zkt_quota_used:ratio > $(tenantQuotaLow.ratio)
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(tenantQuotaLow.for)
         labels:
           severity: warning

@@ -5,8 +5,7 @@ groups:
         expr: |
           max by (namespace, ensemble, zone) (zke_replicas_wanted{role="observer"}) > 0
           unless on (namespace, ensemble, zone) zke_replicas_ready{role="observer"} > 0
-          unless on (namespace, ensemble)
-            last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[2m])
+          $(unlessStopped 2m)
         for: $(observerZoneEmpty.for)
         labels:
           severity: warning

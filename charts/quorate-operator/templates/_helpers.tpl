@@ -103,6 +103,7 @@ are disabled, and each alert with the address of its page.
   "capacityLow.criticalSeconds" "900" "capacityLow.predictFromRatio" "0.25" "nodeToleranceLost.for" "15m" -}}
 {{- $text = replace (printf "$(%s)" $name) $value $text -}}
 {{- end -}}
+{{- $text = include "quorate-operator.unlessStopped" $text -}}
 {{- range $group := (fromYaml $text).groups -}}
 {{- $kept := list -}}
 {{- range $rule := $group.rules -}}
@@ -129,6 +130,17 @@ are disabled, and each alert with the address of its page.
 {{- fail (printf "rules/: no threshold for %s" (regexFind "\\$\\([^)]*\\)" $yaml)) -}}
 {{- end -}}
 {{- $yaml -}}
+{{- end -}}
+
+{{/*
+Expands each line $(unlessStopped RANGE) of a text. It excludes an ensemble whose operation was Stopped or Starting within
+RANGE, which must be at least two minutes to bridge an operator failover. Starting ends after ten minutes, so an ensemble that
+does not come back still alerts. The operator also exports Stopped while the namespace is being deleted. Restarts and scaling
+mute nothing, because they may wait for days.
+*/}}
+{{- define "quorate-operator.unlessStopped" -}}
+{{- $exclusion := "${1}unless on (namespace, ensemble)\n${1}  last_over_time(zke_operation_in_progress{operation=~\"Stopped|Starting\"}[${2}])" -}}
+{{- regexReplaceAll "(?m)^( +)\\$\\(unlessStopped (.+)\\)$" . $exclusion -}}
 {{- end -}}
 
 {{/* Not empty if the cluster assigns the user and groups of pods. */}}
