@@ -9,6 +9,7 @@ pub mod balance;
 pub mod capacity;
 pub mod client;
 pub mod commands;
+pub mod exit;
 pub mod four_letter;
 pub mod http;
 #[cfg(feature = "remote")]

@@ -252,6 +252,10 @@ fn run_server(format: Format, arguments: &ServeArguments) -> i32 {
     match serve::run(&arguments.config, arguments.pod().as_ref(), &log) {
         Ok(()) => 0,
         Err(e) => {
+            // The message stays last, because the operator quotes the last line.
+            if let Some(reason) = e.exit_reason().filter(|_| arguments.pod_name.is_some()) {
+                eprintln!("{}", reason.to_line());
+            }
             eprintln!("{e}");
             if e.exit_code() == exit_code::INVALID_INVOCATION {
                 eprintln!("Invalid config, exiting abnormally");

@@ -19,6 +19,7 @@ use thiserror::Error;
 
 pub use agent::RunArguments;
 pub use history::HistoryArguments;
+pub(crate) use restore::RecoveryPoint;
 pub use restore::RestoreArguments;
 
 use quorate_process::shutdown::{self, exit_code};

@@ -146,7 +146,7 @@ async fn rehearse(
     print(&format!(
         "recovery point: {}\nrecovery time: {:.1} s, of which the restore took {:.1} s\n\
          checked: {} nodes, the digest {}, a write and a read\nthe drill passed",
-        point.describe(began_at),
+        restore::describe(&point, began_at),
         took.as_secs_f64(),
         restored.as_secs_f64(),
         status.nodes.saturating_sub(1),

@@ -4,6 +4,7 @@
 //! sidecars appear among the init containers.
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
+use quorate_admin::exit::ExitReason;
 
 use crate::ensemble::validate::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 
@@ -132,28 +133,34 @@ fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
     }
     let waiting = state.waiting.as_ref();
     let reason = waiting.and_then(|waiting| waiting.reason.as_deref());
-    let refused = reason.and_then(fault_of_waiting_reason);
-    // Report the last exit, unless the kubelet could not even create the container this time.
-    let end = state
-        .terminated
-        .as_ref()
-        .or_else(|| last_termination(container));
-    if let Some(end) = end.filter(|_| refused.is_none()) {
+    if let Some(end) = current_exit(container) {
         let reason = reason.map_or_else(String::new, |reason| format!("{reason}: "));
         return Some(ContainerProblem {
             fault: Some(cause_of(&container.name, end)),
             message: shorten(&format!("{reason}{}", describe_termination(end))),
         });
     }
+    let fault = reason.and_then(fault_of_waiting_reason);
     let reason = reason.unwrap_or("Waiting");
     let message = waiting.and_then(|waiting| waiting.message.as_deref());
     Some(ContainerProblem {
-        fault: refused,
+        fault,
         message: match message.and_then(last_line) {
             Some(message) => shorten(&format!("{reason}: {message}")),
             None => reason.to_owned(),
         },
     })
+}
+
+/// Returns the exit that explains why the container is not running: the last one, unless the kubelet could not even
+/// create the container this time.
+fn current_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let state = container.state.as_ref()?;
+    let reason = state.waiting.as_ref().and_then(|w| w.reason.as_deref());
+    if state.running.is_some() || reason.and_then(fault_of_waiting_reason).is_some() {
+        return None;
+    }
+    (state.terminated.as_ref()).or_else(|| last_termination(container))
 }
 
 /// Maps a kubelet's waiting reason to a fault; `None` for reasons that do not indicate an image or creation error.
@@ -231,13 +238,24 @@ pub(super) fn shorten(text: &str) -> String {
     kept
 }
 
-/// Extracts the other ensemble's id from the termination message of a server that refuses to start because its volume
-/// belongs to that ensemble.
+/// Returns the id of the other ensemble, if the server is down because its volume belongs to that ensemble.
+pub(super) fn foreign_ensemble(server: &ContainerStatus) -> Option<String> {
+    foreign_ensemble_id(current_exit(server)?.message.as_deref()?)
+}
+
+/// Extracts the other ensemble's id from a termination message. The advice puts the id into a shell command, so an id
+/// with unusual characters counts as missing.
 pub(in crate::ensemble) fn foreign_ensemble_id(message: &str) -> Option<String> {
-    let (_, rest) = message.split_once("belongs to ensemble ")?;
-    let id = rest.split([',', ' ']).next()?;
+    let id = match ExitReason::find(message) {
+        Some(ExitReason::ForeignEnsemble { ensemble_id }) => ensemble_id,
+        // Servers up to 0.3.0 print only the sentence.
+        None => {
+            let (_, rest) = last_line(message)?.split_once("belongs to ensemble ")?;
+            rest.split([',', ' ']).next()?.to_owned()
+        }
+    };
     let is_plain = id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-    (is_plain && !id.is_empty()).then(|| id.to_owned())
+    (is_plain && !id.is_empty()).then_some(id)
 }
 
 #[cfg(test)]
@@ -254,6 +272,28 @@ mod tests {
             Some("zoo.cfg: tickTime=soon: not a number")
         );
         assert_eq!(last_line("\n"), None);
+    }
+
+    #[test]
+    fn foreign_ensemble_is_read_from_the_exit_reason_or_from_a_released_servers_sentence() {
+        let reason = |id: &str| {
+            let ensemble_id = id.to_owned();
+            ExitReason::ForeignEnsemble { ensemble_id }.to_line()
+        };
+        let released = "/data/quorate.identity says that this directory belongs to ensemble 0f-1e, but the \
+                        configuration says 2d; correct the configuration, or give this server its own directory";
+        for (message, expected) in [
+            (format!("{}\nany wording\n", reason("0f-1e")), Some("0f-1e")),
+            (format!("INFO starting\n{released}\n"), Some("0f-1e")),
+            (format!("{released}\nanother error\n"), None),
+            (format!("{}\nany wording\n", reason("$(reboot)")), None),
+        ] {
+            assert_eq!(
+                foreign_ensemble_id(&message).as_deref(),
+                expected,
+                "{message}"
+            );
+        }
     }
 
     #[test]

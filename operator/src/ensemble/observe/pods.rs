@@ -161,7 +161,9 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
             .and_then(|s| s.pod_ip.as_deref())
             .and_then(|ip| ip.parse().ok()),
         crashing: running.and_then(server).is_some_and(is_crashing),
-        foreign_ensemble_id: trouble.as_deref().and_then(containers::foreign_ensemble_id),
+        foreign_ensemble_id: running
+            .and_then(server)
+            .and_then(containers::foreign_ensemble),
         problem: trouble,
         fault,
         has_restore_container: containers::has_restore_container(pod),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use quorate_admin::exit::ExitReason;
+
 use crate::process::{Server, free_ports, run_refused, write_config};
 
 const MEMBERS: &str = "server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n";
@@ -64,6 +66,15 @@ fn data_directory_of_another_ensemble_exits_with_3_and_names_both_ids() {
     std::fs::remove_file(config.with_file_name("server.log")).unwrap();
     let config = write_config(dir.path(), client, admin, "quorate.ensembleId=two\n");
     check(&config, &[], 3, &["quorate.identity", "one", "two"]);
+
+    let in_pod = run_refused(&config, &["--pod-name", "zoo-0", "--id-base", "1"]);
+    let text = String::from_utf8_lossy(&in_pod.stderr);
+    let ensemble_id = "one".to_owned();
+    let expected = ExitReason::ForeignEnsemble { ensemble_id };
+    assert_eq!(ExitReason::find(&text), Some(expected), "{text}");
+    let last_line = text.lines().last().unwrap();
+    // Operators up to 0.3.0 read the id from this sentence.
+    assert!(last_line.contains("belongs to ensemble one,"), "{text}");
 }
 
 #[test]

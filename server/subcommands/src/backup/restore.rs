@@ -7,6 +7,8 @@ use clap::Args;
 use jiff::Timestamp;
 use quorate_backup::subtree::staged::StagedRequest;
 use quorate_backup::{BackupError, RestoreTarget, Restored, StateSource, has_data, is_keeper};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use zk_storage::{StdFs, restored};
 use zk_wire::Zxid;
 
@@ -57,9 +59,29 @@ pub struct RestoreArguments {
     /// bootstrapped. Does nothing if there is data, or in a pod whose name does not end in -0
     #[arg(long)]
     bootstrap: bool,
+    /// Print only the recovery point, as JSON, for `quorate drill`
+    #[arg(long, hide = true, conflicts_with_all = ["path", "bootstrap"])]
+    print_recovery_point: bool,
     /// Name of the pod
     #[arg(long, env = "QUORATE_POD_NAME", hide = true)]
     pod_name: Option<String>,
+}
+
+/// The last transaction of the source that a restored copy has.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RecoveryPoint {
+    pub(crate) zxid: String,
+    /// The time of the transaction; `None` if only a snapshot was read.
+    pub(crate) at: Option<Timestamp>,
+}
+
+impl RecoveryPoint {
+    fn of(restored: &Restored) -> Self {
+        Self {
+            zxid: restored.through.to_string(),
+            at: restored.at,
+        }
+    }
 }
 
 pub(super) async fn run(arguments: RestoreArguments) -> Result<(), BackupCommandError> {
@@ -78,7 +100,10 @@ pub(super) async fn run(arguments: RestoreArguments) -> Result<(), BackupCommand
         .ok_or_else(|| std::io::Error::other("give --to or --path"))?;
     if !arguments.bootstrap {
         let restored = restore(&arguments, &to).await?;
-        print(&summary_text(&restored, &to));
+        print(&match arguments.print_recovery_point {
+            true => json!(RecoveryPoint::of(&restored)).to_string(),
+            false => summary_text(&restored, &to),
+        });
         return Ok(());
     }
     if let Some(why) = skip_reason(arguments.pod_name.as_deref(), &to)? {

@@ -1,4 +1,4 @@
-//! The first half of a drill: runs `quorate restore`, and reads the recovery point from its summary.
+//! The first half of a drill: runs `quorate restore`, which reports its recovery point.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
@@ -12,37 +12,16 @@ use zk_storage::inspect::{newest_log, version_dir};
 
 use super::scratch::Subprocess;
 use super::{DrillArguments, DrillError, cannot};
+use crate::backup::RecoveryPoint;
 
-/// The last transaction of the source that the copy has.
-#[derive(Debug)]
-pub(super) struct RecoveryPoint {
-    zxid: String,
-    /// The time of the transaction; `None` if only a snapshot was read.
-    at: Option<Timestamp>,
-}
-
-impl RecoveryPoint {
-    /// Parses `restored the state after ZXID[, of TIME] to DIR`.
-    fn parse(line: &str) -> Option<Self> {
-        let rest = line.strip_prefix("restored the state after ")?;
-        let (point, _) = rest.split_once(" to ")?;
-        let (zxid, at) = match point.split_once(", of ") {
-            Some((zxid, at)) => (zxid, Some(at.parse().ok()?)),
-            None => (point, None),
-        };
-        let zxid = zxid.to_owned();
-        Some(Self { zxid, at })
-    }
-
-    pub(super) fn describe(&self, drill_began: Timestamp) -> String {
-        let zxid = &self.zxid;
-        let Some(at) = self.at else {
-            return format!("{zxid}, from a snapshot that does not record its time");
-        };
-        // A running source can log transactions after the start of the drill.
-        let age = SignedDuration::from_secs(drill_began.duration_since(at).as_secs().max(0));
-        format!("{zxid}, written at {at}, {age:#} before the drill")
-    }
+pub(super) fn describe(point: &RecoveryPoint, drill_began: Timestamp) -> String {
+    let zxid = &point.zxid;
+    let Some(at) = point.at else {
+        return format!("{zxid}, from a snapshot that does not record its time");
+    };
+    // A running source can log transactions after the start of the drill.
+    let age = SignedDuration::from_secs(drill_began.duration_since(at).as_secs().max(0));
+    format!("{zxid}, written at {at}, {age:#} before the drill")
 }
 
 /// Fails if `dir` has no transaction log. A restore would then use the snapshot alone.
@@ -68,7 +47,12 @@ pub(super) async fn run(
     }
     let mut process = Subprocess::start(|command| {
         command
-            .args(["restore", "--log-format=json", "--to"])
+            .args([
+                "restore",
+                "--print-recovery-point",
+                "--log-format=json",
+                "--to",
+            ])
             .arg(to);
         for (option, path) in [
             ("--key-file", &arguments.key_file),
@@ -96,7 +80,7 @@ pub(super) async fn run(
             "the source can be restored, but only with the warnings above",
         ));
     }
-    let point = output.and_then(|text| text.lines().find_map(RecoveryPoint::parse));
+    let point = output.and_then(|text| serde_json::from_str(&text).ok());
     point.ok_or_else(|| failed("the restore did not name its last transaction"))
 }
 

@@ -1,10 +1,12 @@
 //! Startup errors of the server, and their exit codes.
 
+use quorate_admin::exit::ExitReason;
 use quorate_observability::telemetry::TelemetryError;
 use quorate_process::shutdown::exit_code;
 use quorate_settings::ConfigError;
 use quorate_tls::StoreError;
 use thiserror::Error;
+use zk_storage::StorageError;
 
 use crate::disk;
 
@@ -44,6 +46,21 @@ pub enum ServeError {
 }
 
 impl ServeError {
+    /// Returns the cause for the operator, if the operator has advice for it.
+    #[must_use]
+    pub fn exit_reason(&self) -> Option<ExitReason> {
+        let Self::Storage(disk::OpenError::Storage(StorageError::Identity {
+            what: "ensemble",
+            found,
+            ..
+        })) = self
+        else {
+            return None;
+        };
+        let ensemble_id = found.clone();
+        Some(ExitReason::ForeignEnsemble { ensemble_id })
+    }
+
     /// Returns the exit code that Apache ZooKeeper uses for this kind of error.
     #[must_use]
     pub fn exit_code(&self) -> i32 {
