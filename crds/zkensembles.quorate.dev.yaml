@@ -441,7 +441,7 @@ spec:
                 type: string
               keeperExtensions:
                 description: |-
-                  Enables ClickHouse Keeper's extensions to the client protocol, and the four-letter words `ftfl` and `apiv`. Other
+                  Enables ClickHouse Keeper's extensions to the client protocol, and Keeper's four-letter words. Other
                   clients work as before. Disabled by default. A change triggers a rolling restart.
                 type: boolean
               listeners:

@@ -260,7 +260,7 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkAccess>,
 
-    /// Enables ClickHouse Keeper's extensions to the client protocol, and the four-letter words `ftfl` and `apiv`. Other
+    /// Enables ClickHouse Keeper's extensions to the client protocol, and Keeper's four-letter words. Other
     /// clients work as before. Disabled by default. A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeper_extensions: bool,

@@ -25,8 +25,8 @@ pub use crate::txnlog::format::follows;
 pub use crate::txnlog::recover::LogPosition;
 pub use log::{LogEnd, RawLog, RawRecord, decode_log, encode_record, file_header, validate_log};
 pub use replay::{
-    LoggedTxn, Replayed, SnapshotFile, has_data, newest_log, replay, snapshots, stored_timeline,
-    transactions, version_dir, zxid_in_name,
+    LoggedTxn, Replayed, SnapshotFile, has_data, newest_log, oldest_log, replay, snapshots,
+    stored_timeline, transactions, version_dir, zxid_in_name,
 };
 pub use survey::{LogFile, Survey, dry_run, survey};
 

@@ -1,8 +1,7 @@
 //! The catalog of configuration keys.
 //!
-//! Covers all keys in the administrator's guide and source code of Apache ZooKeeper 3.9, plus Quorate's own. To add a
-//! key, declare it in the table of its topic, read it by name with a `Reader`, and regenerate
-//! `docs/reference/configuration.md` with `QUORATE_BLESS=1 cargo test -p quorate-zoo-cfg`.
+//! Covers all keys in the administrator's guide and source code of Apache ZooKeeper 3.9, plus Quorate's own. The steps to
+//! add a key are in `server/README.md`.
 
 mod access;
 mod admin;

@@ -1,6 +1,7 @@
 //! Tests Keeper's extensions with ClickHouse's real client.
 
 mod engines;
+mod info;
 mod load;
 mod mixed;
 mod recorder;
@@ -41,14 +42,15 @@ fn settings() -> Settings {
     }
 }
 
-/// Starts three servers, and waits until they announce Keeper's writes.
+/// Starts three servers, and waits until their feature flags announce Keeper's write operations.
 fn start_ensemble(settings: &Settings) -> Result<Ensemble> {
     let ensemble = Ensemble::start(Kind::Quorate, 3, settings)?;
     wait_for_writes_flag(&ensemble, true)?;
     Ok(ensemble)
 }
 
-/// Waits until all Quorate servers announce Keeper's writes, or until none does.
+/// Waits until the feature flags of every Quorate server announce Keeper's write operations, or no
+/// longer do if `announced` is false.
 fn wait_for_writes_flag(ensemble: &Ensemble, announced: bool) -> Result<()> {
     let wanted = format!("remove_recursive\t{}\n", u8::from(announced));
     for server in ensemble.servers.iter().filter(|s| s.kind == Kind::Quorate) {
@@ -126,7 +128,7 @@ fn fill_map(clickhouse: &mut ClickHouse, name: &str) -> Result<()> {
     expect(clickhouse, &select, "500\t124750")
 }
 
-/// Uses a `KeeperMap` table, a series of ids and a replicated table, all called `name`, and drops the tables.
+/// Uses a `KeeperMap` table, a `generateSerialID` counter and a replicated table, all called `name`, and drops the tables.
 fn use_tables(clickhouse: &mut ClickHouse, ensemble: &Ensemble, name: &str) -> Result<()> {
     fill_map(clickhouse, name)?;
     let duplicate =

@@ -153,12 +153,12 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     settings
 }
 
-/// Turns on Keeper's extensions, and appends Keeper's four-letter words to the default or the user's list.
+/// Turns on Keeper's extensions, and appends the four-letter words for ClickHouse to the default or the user's list.
 fn enable_keeper_extensions(settings: &mut BTreeMap<String, String>) {
     settings.insert("quorate.keeperExtensions".to_owned(), "true".to_owned());
     for (key, words) in settings {
         if normalize_key(key) == WORDS_KEY && words.trim() != "*" {
-            words.push_str(",ftfl,apiv");
+            words.push_str(",ftfl,apiv,lgif,dirs");
         }
     }
 }

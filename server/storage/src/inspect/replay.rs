@@ -190,6 +190,14 @@ pub fn newest_log(dir: &Path) -> Result<Option<Zxid>, StorageError> {
     Ok(files::logs(&StdFs, dir)?.pop())
 }
 
+/// Returns the first zxid of the oldest log file in a directory, or `None` if there is no log.
+///
+/// # Errors
+/// Fails if the directory cannot be listed.
+pub fn oldest_log(dir: &Path) -> Result<Option<Zxid>, StorageError> {
+    Ok(files::logs(&StdFs, dir)?.first().copied())
+}
+
 /// Whether `dir` exists and contains a snapshot or a log file.
 ///
 /// # Errors

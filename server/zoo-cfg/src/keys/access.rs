@@ -10,9 +10,9 @@ pub(super) const ACCESS: &[Key] = &[
     key("enableEagerACLCheck", Prefixed, Boolean(false))
         .doc("check the ACLs of a write on the receiving server, before forwarding it to the leader"),
     key("DigestAuthenticationProvider.enabled", Prefixed, Boolean(true))
-        .doc("digest logins"),
+        .doc("digest authentication"),
     key("DigestAuthenticationProvider.superDigest", Prefixed, TEXT)
-        .reloads("logins, also on open connections")
+        .reloads("authentication, also on open connections")
         .doc("`super:HASH` of [the super user](../security/credentials.md#create-a-super-user)"),
     key("DigestAuthenticationProvider.digestAlg", Prefixed, text("SHA1"))
         .doc("`SHA1`, `SHA-256`, `SHA-384` or `SHA-512`"),
@@ -25,7 +25,7 @@ pub(super) const ACCESS: &[Key] = &[
     key("superUser.N", Prefixed, TEXT)
         .doc("additional SASL super users"),
     key("quorate.operatorDigest", Prefixed, LIST)
-        .reloads("logins, also on open connections")
+        .reloads("authentication, also on open connections")
         .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for \
              [tenants](../applications/tenants.md)"),
     key("quorate.superPasswordFile", Prefixed, PATH)
@@ -49,7 +49,7 @@ pub(super) const ACCESS: &[Key] = &[
     key("SASLAuthenticationProvider.superPassword", Prefixed, TEXT)
         .doc("password of the SASL user `super`"),
     key("allowSaslFailedClients", Prefixed, Boolean(false))
-        .doc("a failed SASL login does not close the connection"),
+        .doc("a failed SASL authentication does not close the connection"),
     key("sessionRequireClientSASLAuth", Prefixed, Boolean(false))
         .doc("clients must log in with SASL"),
     key("java.security.krb5.conf", Bare, custom("path", "/etc/krb5.conf"))

@@ -30,7 +30,7 @@ pub(super) const ADMIN: &[Key] = &[
     key("admin.rateLimiterIntervalInMS", Prefixed, raised(300_000, 0, INT_MAX))
         .doc("**µs** between two snapshots and ms between two restores, as in Apache"),
     key("quorate.page.login", Prefixed, text("optional"))
-        .doc("`required`: the admin port shows clients, paths and settings only after a login"),
+        .doc("`required`: the admin port shows clients, paths and settings only after authentication"),
     key("quorate.page.url.N", Prefixed, TEXT)
         .effective_default("`/ui` at the member's host")
         .doc("URL at which a browser opens the page of server N, for links behind published ports or a proxy"),
@@ -50,7 +50,7 @@ pub(super) const ADMIN: &[Key] = &[
         .reloads("the next command")
         .operator_default("ruok,srvr,stat,mntr,conf,isro")
         .doc("four-letter words that are answered, separated by commas. `*`: all. With `quorate.keeperExtensions`, \
-             the default includes `apiv` and `ftfl`"),
+             the default includes `apiv`, `ftfl` and `lgif`"),
     key("metricsProvider.className", Field, TEXT)
         .effective_default("default")
         .doc("Apache's default, Null or Prometheus provider"),

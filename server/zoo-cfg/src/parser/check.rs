@@ -2,7 +2,7 @@
 //!
 //! The checks never refuse input that the server accepts. For the keys that `spec.config` may set, they refuse all that
 //! the server's parser refuses, unless that depends on a file or on the server's id. The server's
-//! `config/agreement_tests.rs` tests both directions.
+//! `server/settings/src/agreement_tests.rs` tests both directions.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

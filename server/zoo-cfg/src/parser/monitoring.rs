@@ -74,8 +74,12 @@ pub enum MetricsProvider {
 
 /// Reads `4lw.commands.whitelist`. Always adds `srvr`, and adds `isro` if read-only mode is enabled.
 pub fn whitelist(r: &Reader, read_only_mode: bool, keeper_extensions: bool) -> BTreeSet<String> {
-    // ClickHouse Keeper answers these two by default.
-    let default = if keeper_extensions { "apiv,ftfl" } else { "" };
+    // ClickHouse Keeper answers these words by default.
+    let default = if keeper_extensions {
+        "apiv,ftfl,lgif"
+    } else {
+        ""
+    };
     let text = r.text("4lw.commands.whitelist").unwrap_or(default);
     let mut words: BTreeSet<String> = comma_list(text).map(str::to_owned).collect();
     words.insert("srvr".into());

@@ -31,7 +31,7 @@ fn keeper_extensions_setting_is_rendered_only_when_enabled() {
 
 #[test]
 fn enabling_keeper_extensions_changes_the_template_of_every_server_group() {
-    // A running ensemble keeps its hash of the runtime settings, so only a restart setting changes a template.
+    // Pin the config hash, as a running ensemble does, so that only a setting that needs a restart changes the template.
     let fingerprint = |ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>| {
         let pinned = BTreeMap::from([(servers.set_name(ensemble), "0".repeat(32))]);
         template_fingerprint(ensemble, servers, &pinned.into())
@@ -57,11 +57,13 @@ fn enabling_keeper_extensions_changes_the_template_of_every_server_group() {
 fn keeper_four_letter_words_are_appended_to_the_default_or_user_whitelist() {
     assert_eq!(
         lines_with(&enabled(valid(3)), WORDS),
-        [format!("{WORDS}=ruok,srvr,stat,mntr,conf,isro,ftfl,apiv")]
+        [format!(
+            "{WORDS}=ruok,srvr,stat,mntr,conf,isro,ftfl,apiv,lgif,dirs"
+        )]
     );
     for (prefix, given, expected) in [
-        ("", "ruok", "ruok,ftfl,apiv"),
-        ("zookeeper.", "ruok, mntr", "ruok, mntr,ftfl,apiv"),
+        ("", "ruok", "ruok,ftfl,apiv,lgif,dirs"),
+        ("zookeeper.", "ruok, mntr", "ruok, mntr,ftfl,apiv,lgif,dirs"),
         ("", "*", "*"),
     ] {
         let (mut ensemble, key) = (enabled(valid(3)), format!("{prefix}{WORDS}"));

@@ -2,6 +2,7 @@
 //!
 //! Scripts parse the responses, so their format matches the observed output of Apache ZooKeeper 3.9.
 
+mod keeper;
 mod lists;
 mod server;
 mod summary;
@@ -10,7 +11,7 @@ mod words;
 use std::net::SocketAddr;
 
 use quorate_observability::metrics;
-use zk_wire::client::keeper::{API_VERSION, Feature, FeatureFlags};
+use zk_wire::client::keeper::API_VERSION;
 
 use super::state::ClientPort;
 use crate::context::ServerContext;
@@ -74,7 +75,7 @@ pub(super) async fn answer(port: &ClientPort, word: &'static str, request: WordR
         }
         "envi" => environment_text(),
         "apiv" => API_VERSION.to_string(),
-        "ftfl" => feature_lines(published.status.keeper_features),
+        "ftfl" => keeper::feature_lines(published.status.keeper_features),
         "hash" if !serving => NOT_SERVING.into(),
         _ if !serving => format!("{NOT_SERVING}\n"),
         "srvr" => format!("{head}{}", summary::summary(port)),
@@ -97,10 +98,8 @@ pub(super) async fn answer(port: &ClientPort, word: &'static str, request: WordR
         }
         "mntr" => mntr(port),
         "conf" => server::conf(context, &published).await,
-        "dirs" => {
-            let [data, log] = directory_sizes(context).await;
-            format!("datadir_size: {data}\nlogdir_size: {log}\n")
-        }
+        "dirs" => dirs(context).await,
+        "lgif" => keeper::log_info(context, &published.status).await,
         "dump" => lists::dump(port, request.address).await,
         "wchs" => lists::watch_summary(&core.queries).await,
         "wchc" => lists::watches_by_session(&core.queries).await,
@@ -118,13 +117,13 @@ fn allows(context: &ServerContext, word: &str) -> bool {
     always || whitelist.contains(word) || whitelist.contains("*")
 }
 
-/// Renders `ftfl` as ClickHouse Keeper does: each feature's name, a tab, and 1 if it is announced or 0 if not.
-fn feature_lines(announced: Option<FeatureFlags>) -> String {
-    let line = |feature: &Feature| {
-        let is_announced = announced.is_some_and(|flags| flags.has(*feature));
-        format!("{}\t{}\n", feature.name(), u8::from(is_announced))
-    };
-    Feature::ALL.iter().map(line).collect()
+async fn dirs(context: &ServerContext) -> String {
+    let [data, log] = directory_sizes(context).await;
+    let apache = format!("datadir_size: {data}\nlogdir_size: {log}\n");
+    if !context.settings.keeper_extensions {
+        return apache;
+    }
+    format!("{apache}snapshot_dir_size: {data}\nlog_dir_size: {log}\n")
 }
 
 fn first_lines(read_only: bool) -> String {
@@ -151,6 +150,9 @@ fn mntr(port: &ClientPort) -> String {
         out.push_str(&format!("zk_peer_state\t{state}\n"));
     }
     out.push_str(&metrics::mntr_lines(&scrape));
+    if scrape.settings.keeper_extensions {
+        out.push_str(&keeper::followers_line(&scrape.published.status));
+    }
     out
 }
 
@@ -163,7 +165,14 @@ mod tests {
         assert_eq!(parse_word(*b"ruok", false), Some("ruok"));
         assert_eq!(parse_word(*b"wchp", false), Some("wchp"));
         assert_eq!(parse_word(*b"ftfl", true), Some("ftfl"));
-        for other in [*b"RUOK", *b"ftfl", *b"apiv", *b"ruo\n", [0, 0, 0, 45]] {
+        for other in [
+            *b"RUOK",
+            *b"ftfl",
+            *b"apiv",
+            *b"lgif",
+            *b"ruo\n",
+            [0, 0, 0, 45],
+        ] {
             assert_eq!(parse_word(other, false), None);
         }
     }

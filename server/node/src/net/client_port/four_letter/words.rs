@@ -31,7 +31,7 @@ impl FourLetterWordInfo {
     }
 }
 
-/// All four-letter words of Apache ZooKeeper, and two of ClickHouse Keeper.
+/// All four-letter words of Apache ZooKeeper, and three of ClickHouse Keeper.
 pub static FOUR_LETTER_WORDS: &[FourLetterWordInfo] = &[
     FourLetterWordInfo::if_whitelisted("conf", "ports, directories, limits, members"),
     FourLetterWordInfo::if_whitelisted("cons", "every client connection"),
@@ -56,4 +56,5 @@ pub static FOUR_LETTER_WORDS: &[FourLetterWordInfo] = &[
     FourLetterWordInfo::if_whitelisted("wchs", "number of watches, connections and paths"),
     FourLetterWordInfo::of_keeper("apiv", "version of Keeper's API"),
     FourLetterWordInfo::of_keeper("ftfl", "the feature flags that the server announces now"),
+    FourLetterWordInfo::of_keeper("lgif", "positions in the transaction log"),
 ];
