@@ -1,6 +1,7 @@
 //! Tests the web UI on the admin port in a real browser.
 
 mod ensemble;
+mod load;
 mod login;
 mod znodes;
 

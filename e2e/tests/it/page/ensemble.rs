@@ -138,9 +138,11 @@ fn leader_page_lists_busiest_clients_and_fits_every_screen_width() -> Result<()>
     let browser = Browser::start()?;
     open(&browser, admin)?;
     browser.shows("#live", "Live")?;
+    browser.click("#order option[value=byPackets]")?;
     let table = browser.shows("#client-table", "10 of")?;
     let first = browser.text("#client-table tbody tr")?;
     ensure!(first.contains("GETD"), "the busiest is first: {table}");
+    browser.wait_text("#load-paths", "/n-1", LIMIT)?;
     // With a threshold of 0 ms, every fsync is listed as slow.
     browser.shows("#fsync-table", "The last slow flushes")?;
     browser.shows("#limit-table", "globalOutstandingLimit")?;

@@ -105,10 +105,7 @@ fn znode_browser_renders_hostile_names_and_data_as_plain_text() -> Result<()> {
     ensure!(browser.text("#crumbs")?.contains(HOSTILE_NAME));
     let script = "return [document.title, document.images.length, document.scripts.length]";
     let made = browser.run(script, Vec::new())?;
-    ensure!(
-        made == json!(["ZooKeeper ensemble · standalone", 1, 1]),
-        "{made}"
-    );
+    ensure!(made == json!(["Quorate · standalone", 1, 1]), "{made}");
     browser.resize(360, 740, true)?;
     check_width(&browser)?;
     browser.resize(1280, 900, false)?;

@@ -34,7 +34,7 @@ const LOGIN_MARK: &str = "data-login=\"optional\"";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// File name, content type and content of each static asset of the web UI.
-const FILES: [(&str, &str, &str); 8] = [
+const FILES: [(&str, &str, &str); 9] = [
     (
         "page.css",
         "text/css; charset=utf-8",
@@ -45,6 +45,7 @@ const FILES: [(&str, &str, &str); 8] = [
     ("dom.js", SCRIPT, include_str!("page/dom.js")),
     ("live.js", SCRIPT, include_str!("page/live.js")),
     ("charts.js", SCRIPT, include_str!("page/charts.js")),
+    ("load.js", SCRIPT, include_str!("page/load.js")),
     ("overview.js", SCRIPT, include_str!("page/overview.js")),
     ("znodes.js", SCRIPT, include_str!("page/znodes.js")),
 ];

@@ -156,6 +156,7 @@ async fn run_components(
         shared.clone(),
         client_tx,
     ));
+    tokio::spawn(port.clone().sample_load());
     let (staged, restart) = (Arc::new(StagedRestore::default()), RestartSignal::default());
     let subscribers = Subscribers {
         core: core.clone(),

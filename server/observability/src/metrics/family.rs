@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::{Counter, Histogram, Summary};
+use super::histogram::Buckets;
+use super::{Counter, Summary};
 
 /// Selects the quantiles that a summary exports, like Apache's `DetailLevel`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +43,7 @@ pub(super) enum Sample<'a> {
     Seconds(&'static str, u64),
     /// A gauge family with zero or more labelled series.
     Gauges(&'static str, Vec<Series>),
-    Histogram(&'static str, &'a Histogram),
+    Histogram(&'static str, Buckets),
     /// A counter that is always 0.
     Zero(&'static str),
     Summary(&'static str, Detail, Option<&'a Summary>),

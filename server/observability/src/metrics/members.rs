@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_admin::capacity::{CapacityPage, Usage};
 use quorate_admin::status::BlockerPage;
 use quorate_process::clock::ms;
+use quorate_settings::PageLogin;
 use zk_core::status::LearnerStatus;
 use zk_core::{Mono, Status};
 use zk_wire::Sid;
@@ -54,6 +55,7 @@ pub(super) fn member_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
             m.core_busy_ns.value() / 1_000_000,
         ),
     ];
+    out.push(busiest_clients(scrape));
     out.extend(disks(m));
     out.extend(capacity(&capacity_page(
         &s.capacity,
@@ -83,6 +85,18 @@ fn loading_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
     out.extend(disks(scrape.metrics));
     out.extend(certificates(scrape.metrics));
     out
+}
+
+/// `/metrics` needs no authentication, so it names no client if the admin page does need it.
+fn busiest_clients(scrape: &Scrape<'_>) -> Sample<'static> {
+    let admin = scrape.settings.admin.as_ref();
+    let is_public = admin.is_some_and(|admin| matches!(admin.page_login, PageLogin::Optional));
+    let clients = scrape.load.clients.iter().filter(|_| is_public);
+    let series = clients.map(|client| {
+        let address = client.address.to_string();
+        Series::new(&[("client", &address)], client.per_second)
+    });
+    Sample::Gauges("zk_client_requests_per_second", series.collect())
 }
 
 fn role(s: &Status) -> Sample<'static> {

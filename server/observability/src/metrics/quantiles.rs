@@ -48,6 +48,20 @@ fn floor(bucket: u64) -> u64 {
     (PER_OCTAVE + within) << (octave + 1)
 }
 
+/// Returns the smallest value of the bucket that contains the quantile, or 0 without observations.
+fn quantile(counts: impl Iterator<Item = u64> + Clone, per_mille: u64) -> u64 {
+    let total: u64 = counts.clone().sum();
+    let wanted = total.saturating_mul(per_mille).div_ceil(1000).max(1);
+    let mut seen = 0;
+    for (at, count) in (0..).zip(counts) {
+        seen += count;
+        if seen >= wanted {
+            return floor(at);
+        }
+    }
+    0
+}
+
 impl Quantiles {
     pub(super) fn observe(&self, value: u64, times: u64) {
         let at = usize::try_from(bucket(value)).unwrap_or(LEN - 1);
@@ -61,21 +75,44 @@ impl Quantiles {
     }
 
     pub(super) fn quantile(&self, per_mille: u64) -> u64 {
-        let wanted = self.count().saturating_mul(per_mille).div_ceil(1000).max(1);
-        let mut seen = 0;
-        for (at, count) in (0..).zip(&self.0) {
-            seen += count.load(Relaxed);
-            if seen >= wanted {
-                return floor(at);
-            }
-        }
-        0
+        quantile(self.0.iter().map(|n| n.load(Relaxed)), per_mille)
+    }
+
+    pub(super) fn distribution(&self) -> Distribution {
+        Distribution(self.0.iter().map(|n| n.load(Relaxed)).collect())
     }
 
     pub(super) fn reset(&self) {
         for count in &self.0 {
             count.store(0, Relaxed);
         }
+    }
+}
+
+/// A copy of the bucket counts of [`Quantiles`].
+#[derive(Debug, Clone)]
+pub(super) struct Distribution(Vec<u64>);
+
+impl Distribution {
+    /// Returns the observations since the copy `earlier`, or since the last reset if a count has fallen.
+    pub(super) fn since(&self, earlier: &Self) -> Self {
+        let pairs = self.0.iter().zip(&earlier.0);
+        let added: Option<_> = pairs.map(|(now, then)| now.checked_sub(*then)).collect();
+        added.map_or_else(|| self.clone(), Self)
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.0.iter().sum()
+    }
+
+    /// Returns the number of observations below `limit`. This is exact for a power of two.
+    pub(super) fn count_below(&self, limit: u64) -> u64 {
+        let below = (0..bucket(limit)).zip(&self.0);
+        below.map(|(_, count)| count).sum()
+    }
+
+    pub(super) fn quantile(&self, per_mille: u64) -> u64 {
+        quantile(self.0.iter().copied(), per_mille)
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_process::clock::Clock;
 use quorate_settings::Settings;
 
-use super::Metrics;
+use super::{Load, Metrics};
 use crate::published::PublishedStatus;
 
 /// The state of the server at one scrape of its metrics.
@@ -23,4 +23,6 @@ pub struct Scrape<'a> {
     pub published: Arc<PublishedStatus>,
     /// Number of open client connections.
     pub connections: u64,
+    /// The recent load.
+    pub load: Arc<Load>,
 }

@@ -10,10 +10,11 @@ use quorate_settings::MetricsProvider;
 
 use super::catalog::{self, MetricInfo};
 use super::family::{Detail, Sample, Series};
+use super::histogram::Buckets;
 use super::members::member_samples;
 use super::samples::{process_samples, serving_samples};
 use super::values::format_millionths;
-use super::{Counter, Histogram, Scrape, Summary};
+use super::{Counter, Scrape, Summary};
 
 /// The label name that Apache uses for the key of a metric set, such as the namespace.
 const KEY: &str = "key";
@@ -122,7 +123,7 @@ fn prometheus_lines(sample: &Sample<'_>) -> Vec<(String, String)> {
             };
             kinds.iter().map(series).collect()
         }
-        Sample::Histogram(name, histogram) => histogram_lines(name, histogram),
+        Sample::Histogram(name, buckets) => histogram_lines(name, buckets),
         Sample::Summary(name, detail, summary) => summary_lines(name, "", *detail, *summary),
         Sample::GaugeSet(name, set) => {
             let set = set.iter();
@@ -145,8 +146,7 @@ fn prometheus_lines(sample: &Sample<'_>) -> Vec<(String, String)> {
     }
 }
 
-fn histogram_lines(name: &str, histogram: &Histogram) -> Vec<(String, String)> {
-    let buckets = histogram.buckets();
+fn histogram_lines(name: &str, buckets: &Buckets) -> Vec<(String, String)> {
     let bucket = |le: &str, n: u64| (format!("{name}_bucket{{le=\"{le}\"}}"), n.to_string());
     let upto = buckets.cumulative.iter();
     let mut lines: Vec<_> = upto
@@ -275,8 +275,14 @@ fn default_summary_lines(
 /// Returns all metric names and values in the format of the configured provider, without the `zk_` prefix.
 #[must_use]
 pub fn values(scrape: &Scrape<'_>) -> Vec<(String, String)> {
+    formatted_values(scrape, false)
+}
+
+/// With `keeps_integers`, the Prometheus provider does not format integers as Java's doubles.
+fn formatted_values(scrape: &Scrape<'_>, keeps_integers: bool) -> Vec<(String, String)> {
     let spelled: fn(&Sample<'_>) -> Vec<(String, String)> = match &scrape.settings.metrics {
         MetricsProvider::Default => default_lines,
+        MetricsProvider::Prometheus { .. } if keeps_integers => prometheus_lines,
         MetricsProvider::Prometheus { .. } => |sample| {
             let decimal = |(key, value): (String, String)| (key, java_double(&value));
             prometheus_lines(sample).into_iter().map(decimal).collect()
@@ -296,11 +302,17 @@ pub fn values(scrape: &Scrape<'_>) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Renders the metric lines of the `mntr` command.
+/// Renders the metric lines of the `mntr` command. With Keeper's extensions, the values that ClickHouse reads are
+/// integers, because a fraction fails its whole query of `system.zookeeper_info`.
 #[must_use]
 pub fn mntr_lines(scrape: &Scrape<'_>) -> String {
     let mut out = String::with_capacity(16 * 1024);
-    for (key, value) in values(scrape) {
+    let is_keeper = scrape.settings.keeper_extensions;
+    for (key, value) in formatted_values(scrape, is_keeper) {
+        let value = match value.split_once('.') {
+            Some((whole, _)) if is_keeper && key == "avg_latency" => whole,
+            _ => &value,
+        };
         let line = writeln!(out, "zk_{key}\t{value}");
         debug_assert!(line.is_ok(), "writing to a String");
     }
@@ -362,9 +374,9 @@ mod tests {
 
     #[test]
     fn histograms_are_cumulative_and_in_seconds() {
-        let histogram = Histogram::default();
+        let histogram = crate::metrics::Histogram::default();
         histogram.observe(std::time::Duration::from_micros(2500));
-        let lines = histogram_lines("h", &histogram);
+        let lines = histogram_lines("h", &histogram.buckets());
         let line = |at: usize| format!("{} {}", lines[at].0, lines[at].1);
         assert_eq!(line(0), r#"h_bucket{le="0.0001"} 0"#);
         assert_eq!(line(4), r#"h_bucket{le="0.0025"} 1"#);

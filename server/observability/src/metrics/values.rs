@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use quorate_process::clock::ms;
 
-use super::quantiles::Quantiles;
+use super::histogram::Buckets;
+use super::quantiles::{Distribution, Quantiles};
+
+/// Number of buckets in the histogram of a summary. Their bounds double from 1 ms to about a minute.
+const BUCKETS: u32 = 17;
 
 /// An atomic counter that only increases, unless it is reset.
 #[derive(Debug, Default)]
@@ -222,6 +226,23 @@ impl Summary {
         self.quantiles.quantile(per_mille)
     }
 
+    pub(super) fn distribution(&self) -> Distribution {
+        self.quantiles.distribution()
+    }
+
+    /// Returns a summary of milliseconds as a histogram. The summary's own quantiles cover all time since the start,
+    /// whereas Prometheus can compute those of any period from buckets.
+    pub(super) fn buckets(&self) -> Buckets {
+        let distribution = self.distribution();
+        // Durations are rounded down, so exactly those below a bound are recorded below it.
+        let bucket = |bound_ms: u64| (bound_ms * 1000, distribution.count_below(bound_ms));
+        Buckets {
+            cumulative: (0..BUCKETS).map(|power| bucket(1 << power)).collect(),
+            count: distribution.count(),
+            sum_us: self.sum().saturating_mul(1000),
+        }
+    }
+
     /// Discards all observations.
     pub fn reset(&self) {
         self.sum.store(0, Relaxed);
@@ -337,6 +358,19 @@ impl OutageTimer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn summary_of_milliseconds_has_exact_histogram_buckets() {
+        let summary = Summary::default();
+        for us in [0, 999, 1000, 1999, 31_999, 32_000, 70_000_000] {
+            summary.observe_ms(Duration::from_micros(us));
+        }
+        let buckets = summary.buckets();
+        assert_eq!(buckets.cumulative[..2], [(1000, 2), (2000, 4)]);
+        assert_eq!(buckets.cumulative[5..7], [(32_000, 5), (64_000, 6)]);
+        assert_eq!(buckets.cumulative.last(), Some(&(65_536_000, 6)));
+        assert_eq!((buckets.count, buckets.sum_us), (7, 70_065_000));
+    }
 
     #[test]
     fn outage_total_includes_ongoing_outage() {

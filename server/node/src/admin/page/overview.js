@@ -2,6 +2,7 @@
 
 import { byId, el, fill, facts, table, number, bytes, milliseconds, duration, moment } from './dom.js';
 import * as charts from './charts.js';
+import * as load from './load.js';
 
 const ELECTIONS_SHOWN = 12;
 const SLOW_SHOWN = 10;
@@ -26,7 +27,7 @@ export function redraw() {
 export function show(o) {
   last = o;
   const s = o.status;
-  const name = o.name ?? 'ZooKeeper ensemble';
+  const name = o.name ?? 'Quorate';
   const health = o.health ? healthText(o.health) : null;
   byId('title').textContent = name;
   byId('subtitle').textContent = s.role === 'standalone'
@@ -34,6 +35,7 @@ export function show(o) {
     : `Server ${s.serverId}${o.zone ? ` in ${o.zone}` : ''} · ${s.role} · Quorate ${s.version}`;
   document.title = `${name} · ${health ?? s.role}`;
   ensemble(o);
+  load.show(o.load);
   elections(o);
   disk(o);
   clients(o);
@@ -193,9 +195,9 @@ function clients(o) {
     fill(byId('client-table'), el('p', { class: 'muted', text: 'No client is connected to this server.' }));
     return;
   }
-  const heads = ['Client', 'Session', 'Packets in', 'Packets out', 'Waiting', 'Last', 'Mean', 'Longest'];
-  const rows = list.map((t) => [t.secure ? `${t.address} (TLS)` : t.address, t.session, number(t.received), number(t.sent),
-    number(t.outstanding), t.lastOperation, milliseconds(t.avgLatencyMs), milliseconds(t.maxLatencyMs)]);
+  const heads = ['Client', 'Session', 'Requests/s', 'Packets in', 'Packets out', 'Waiting', 'Last', 'Mean', 'Longest'];
+  const rows = list.map((t) => [t.secure ? `${t.address} (TLS)` : t.address, t.session, number(t.requestsPerSecond), number(t.received),
+    number(t.sent), number(t.outstanding), t.lastOperation, milliseconds(t.avgLatencyMs), milliseconds(t.maxLatencyMs)]);
   const caption = `${rows.length} of ${number(o.status.connections)} connections`;
   fill(byId('client-table'), table(caption, heads, rows));
 }
@@ -229,6 +231,7 @@ export function forget() {
   byId('subtitle').textContent = '';
   byId('announcement').textContent = '';
   document.title = 'Quorate';
+  load.forget();
   for (const id of ['facts', 'zones', 'votes', 'election-chart', 'election-table', 'fsync-facts', 'fsync-chart', 'fsync-table',
     'client-table', 'capacity-facts', 'limit-table']) fill(byId(id));
 }

@@ -8,6 +8,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use quorate_admin::status::StatusPage;
 use quorate_observability::history::{Election, FsyncMinute, SlowFsync};
+use quorate_observability::metrics::Load;
 use quorate_settings::BindAddress;
 use serde::Serialize;
 use zk_core::Status;
@@ -50,6 +51,7 @@ struct Overview {
     /// A copy of `topClients` under its former name, which clients of earlier releases still read.
     talkers: TopClients,
     limits: Vec<LimitUsage>,
+    load: Load,
 }
 
 /// Statistics on the fsync latency of the transaction log.
@@ -143,6 +145,7 @@ fn overview(admin: &AdminContext) -> Overview {
         top_clients: top_clients.clone(),
         talkers: top_clients,
         limits: limits(admin, &clients),
+        load: Load::clone(&admin.port.load.load()),
     }
 }
 

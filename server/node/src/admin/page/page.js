@@ -23,7 +23,7 @@ function start() {
   byId('log-out').addEventListener('click', logOut);
   byId('login-why').textContent = required
     ? 'Log in as the super user, or as a user whom the ACL of / grants all permissions.'
-    : 'Log in to see znodes. Their ACLs decide what you see.';
+    : 'Log in to see znodes. Their ACLs decide what you see: for znodes that are open to all, any user and password will do.';
   if (!required) {
     byId('znodes').append(byId('login'));
     watch();

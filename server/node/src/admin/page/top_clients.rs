@@ -1,9 +1,10 @@
-//! Ranks client connections by packets, outstanding requests and latency for the web UI.
+//! Ranks client connections by request rate, packets, outstanding requests and latency for the web UI.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 
+use quorate_observability::metrics::LOAD_INTERVAL;
 use serde::Serialize;
 
 use crate::net::client_port::Client;
@@ -21,6 +22,8 @@ pub(super) struct TopClient {
     secure: bool,
     /// The session id in hexadecimal; `None` until a session is established.
     session: Option<String>,
+    /// Requests answered per second, between the last two samples of the load.
+    requests_per_second: u64,
     /// Number of packets received from the client.
     received: u64,
     /// Number of packets sent to the client.
@@ -40,6 +43,7 @@ impl TopClient {
             address: client.address.to_string(),
             secure: client.secure,
             session: p.session.map(|(id, _)| format!("0x{id:x}")),
+            requests_per_second: p.recent_requests.div_ceil(LOAD_INTERVAL.as_secs()),
             received: client.received.value(),
             sent: client.sent.value(),
             outstanding: client.stats.unanswered() as u64,
@@ -54,7 +58,7 @@ impl TopClient {
     }
 }
 
-/// The top client connections in each of three rankings.
+/// The top client connections in each ranking.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClients {
@@ -64,6 +68,8 @@ pub(super) struct TopClients {
     by_outstanding: Vec<TopClient>,
     /// Connections sorted by mean latency, descending.
     by_latency: Vec<TopClient>,
+    /// Connections sorted by recent requests per second, descending.
+    by_rate: Vec<TopClient>,
 }
 
 impl TopClients {
@@ -84,6 +90,7 @@ impl TopClients {
             by_packets: by(TopClient::packets),
             by_outstanding: by(|t| t.outstanding),
             by_latency: by(|t| t.avg_latency_ms),
+            by_rate: by(|t| t.requests_per_second),
         }
     }
 }
@@ -106,6 +113,7 @@ mod tests {
             address: format!("10.0.0.1:{n}"),
             secure: false,
             session: None,
+            requests_per_second: n % 50,
             received: n,
             sent: n,
             outstanding: 100 - n,
@@ -125,6 +133,7 @@ mod tests {
             (41..=50).rev().collect::<Vec<_>>()
         );
         assert_eq!(received(&top.by_outstanding), (1..=10).collect::<Vec<_>>());
+        assert_eq!(received(&top.by_rate), (40..=49).rev().collect::<Vec<_>>());
         assert_eq!(top.by_latency.len(), LIST_MAX);
         assert!(top.by_latency.iter().take(7).all(|t| t.avg_latency_ms == 6));
         assert_eq!(TopClients::top(&[]), TopClients::default());

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_observability::metrics::{Limit, Scrape};
+use arc_swap::ArcSwap;
+use quorate_observability::metrics::{LOAD_INTERVAL, Limit, Load, LoadWindow, Scrape};
 use quorate_process::nonce;
 use tokio::sync::mpsc;
 use zk_core::config::FlowLimits;
@@ -38,6 +39,8 @@ pub struct ClientPort {
     pub core: Arc<CoreHandle>,
     /// The open client connections.
     pub clients: Arc<ClientTable>,
+    /// The recent load, which [`ClientPort::sample_load`] keeps current.
+    pub load: ArcSwap<Load>,
     /// Channel to the driver that runs the core.
     pub(super) to_core: mpsc::Sender<ClientMessage>,
     /// Direct access to the core, for reads that a connection's task answers under the shared lock.
@@ -67,6 +70,7 @@ impl ClientPort {
             flow_limits: flow_limits(limits),
             keeper_request_len_max: keeper_request_len_max(limits),
             clients: Arc::default(),
+            load: ArcSwap::default(),
             rate: Mutex::new(rate),
             trace_mask: AtomicI64::new(TRACE_MASK),
             limiter: ConnectionLimiter::for_clients(context.metrics.limits.clone()),
@@ -88,6 +92,18 @@ impl ClientPort {
             is_loaded: self.core.load_progress.is_finished(),
             published: self.core.published(),
             connections: self.clients.count(),
+            load: self.load.load_full(),
+        }
+    }
+
+    /// Updates the recent load at a fixed interval, until the task is aborted.
+    pub async fn sample_load(self: Arc<Self>) {
+        let (context, mut window) = (&self.context, LoadWindow::default());
+        loop {
+            let clients = self.clients.sample_requests();
+            let load = window.advance(context.clock.elapsed(), &context.metrics, clients);
+            self.load.store(Arc::new(load));
+            tokio::time::sleep(LOAD_INTERVAL).await;
         }
     }
 

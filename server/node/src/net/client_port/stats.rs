@@ -27,6 +27,10 @@ struct State {
     max_ms: u64,
     count: u64,
     total_ms: u64,
+    /// Requests answered since the last sample of the load.
+    unsampled: u64,
+    /// Requests answered between the last two samples of the load.
+    sampled: u64,
 }
 
 /// The details of an outstanding request that are kept until its reply is sent.
@@ -70,6 +74,7 @@ impl State {
             latency_ms,
         };
         self.count += 1;
+        self.unsampled += 1;
         self.total_ms += latency_ms;
         self.max_ms = self.max_ms.max(latency_ms);
         self.min_ms = Some(self.min_ms.map_or(latency_ms, |min| min.min(latency_ms)));
@@ -120,6 +125,8 @@ pub struct ConnStatsSnapshot {
     pub avg_latency_ms: u64,
     /// Maximum request latency, in milliseconds.
     pub max_latency_ms: u64,
+    /// Requests answered between the last two samples of the load.
+    pub recent_requests: u64,
 }
 
 impl ConnStats {
@@ -200,6 +207,13 @@ impl ConnStats {
         self.lock().outstanding.len()
     }
 
+    /// Returns the number of requests that were answered since the previous call.
+    pub(super) fn sample_requests(&self) -> u64 {
+        let mut state = self.lock();
+        state.sampled = std::mem::take(&mut state.unsampled);
+        state.sampled
+    }
+
     /// Resets the latency and last-operation statistics, for the `crst` command.
     pub fn reset(&self) {
         let mut state = self.lock();
@@ -225,6 +239,7 @@ impl ConnStats {
             min_latency_ms: state.min_ms.unwrap_or(0),
             avg_latency_ms: state.total_ms.checked_div(state.count).unwrap_or(0),
             max_latency_ms: state.max_ms,
+            recent_requests: state.sampled,
         }
     }
 }

@@ -1,12 +1,16 @@
 //! The table of open client connections.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use zk_core::ConnId;
 
 use super::client::Client;
+
+/// Maximum number of addresses whose closed connections count towards one sample of the load.
+const CLOSED_ADDRESSES_MAX: usize = 10_000;
 
 /// The open connections of all client listeners.
 #[derive(Debug, Default)]
@@ -15,6 +19,9 @@ pub struct ClientTable {
     is_saturated: AtomicBool,
     clients: Mutex<BTreeMap<ConnId, Arc<Client>>>,
     four_letter_connections: AtomicU64,
+    /// The unsampled requests of closed connections, by address. Without them, a client that opens a connection for
+    /// each request would never count as busy.
+    closed_requests: Mutex<BTreeMap<IpAddr, u64>>,
 }
 
 /// A guard that counts a four-letter-word connection as open until the guard is dropped.
@@ -37,7 +44,26 @@ impl ClientTable {
     }
 
     pub(super) fn remove(&self, conn: ConnId) {
-        self.lock().remove(&conn);
+        let Some(client) = self.lock().remove(&conn) else {
+            return;
+        };
+        let mut requests = self.closed_requests();
+        if requests.len() < CLOSED_ADDRESSES_MAX || requests.contains_key(&client.address.ip()) {
+            add_requests(&mut requests, &client);
+        }
+    }
+
+    fn closed_requests(&self) -> MutexGuard<'_, BTreeMap<IpAddr, u64>> {
+        (self.closed_requests.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of requests that were answered for each address since the previous call.
+    pub(super) fn sample_requests(&self) -> BTreeMap<IpAddr, u64> {
+        let mut requests = std::mem::take(&mut *self.closed_requests());
+        for client in self.all() {
+            add_requests(&mut requests, &client);
+        }
+        requests
     }
 
     /// Counts a four-letter-word request as an open connection until the guard is dropped.
@@ -77,5 +103,12 @@ impl ClientTable {
             client.sent.reset();
             client.stats.reset();
         }
+    }
+}
+
+/// Adds a connection's unsampled requests to those of its address. An in-process connection has port 0, and is skipped.
+fn add_requests(requests: &mut BTreeMap<IpAddr, u64>, client: &Client) {
+    if client.address.port() != 0 {
+        *requests.entry(client.address.ip()).or_default() += client.stats.sample_requests();
     }
 }
