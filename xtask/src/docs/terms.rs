@@ -19,7 +19,7 @@ pub const PAGE: &str = "xtask/terms.md";
 const HEADING: &str = "\n## Terms\n";
 
 /// Files and directories with user-facing text, which are checked in addition to the strings in Rust sources.
-const TEXTS: [&str; 10] = [
+const TEXTS: [&str; 13] = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "README.md",
@@ -28,6 +28,9 @@ const TEXTS: [&str; 10] = [
     "crds",
     "deploy/monitoring",
     "docs",
+    "e2e/README.md",
+    "operator/README.md",
+    "server/README.md",
     "examples",
     "server/node/src/admin/page",
 ];

@@ -63,3 +63,8 @@ fn broken_page_anchor_or_image_link_fails_the_build() {
 fn top_level_markdown_files_have_no_broken_links() {
     assert!(links::check(&root(), "./*.md").unwrap() > 10);
 }
+
+#[test]
+fn readme_files_of_folders_have_no_broken_links() {
+    assert!(links::check(&root(), "./*/README.md").unwrap() > 0);
+}
