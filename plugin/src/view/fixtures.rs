@@ -99,7 +99,7 @@ fn report(id: u8) -> Report {
     };
     Report {
         server_id: id,
-        version: "0.3.0".into(),
+        version: "0.4.0".into(),
         role: if leads { "leader" } else { "follower" }.into(),
         serving: true,
         history: "whole".into(),
