@@ -1,9 +1,11 @@
 //! Tests the web UI's section on the recent load, and the metrics of the same load.
 
+use std::net::{Ipv4Addr, SocketAddr};
+
 use anyhow::{Result, ensure};
 use quorate_lab::browser::Browser;
 use quorate_testkit::peers::client::flags::PERSISTENT;
-use quorate_testkit::peers::{Client, wait_for};
+use quorate_testkit::peers::{Client, ports, wait_for};
 
 use super::{LIMIT, SESSION, alone_with, check_quiet, check_width, get, open};
 
@@ -58,5 +60,25 @@ fn metrics_name_no_client_if_the_page_requires_a_login() -> Result<()> {
     })?;
     let (_, metrics) = get(admin, "/metrics", None)?;
     ensure!(!metrics.contains(CLIENT_SERIES), "{metrics}");
+    Ok(())
+}
+
+#[test]
+fn port_of_the_prometheus_provider_names_no_client() -> Result<()> {
+    let provider = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
+    let (_ensemble, _client, admin) = alone_with(&[
+        "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
+        "metricsProvider.httpHost=127.0.0.1",
+        &format!("metricsProvider.httpPort={}", provider.port()),
+    ])?;
+    wait_for("a sample with the client", LIMIT, || {
+        let (_, metrics) = get(admin, "/metrics", None).map_err(|e| e.to_string())?;
+        metrics.contains(CLIENT_SERIES).then_some(()).ok_or(metrics)
+    })?;
+    let (status, metrics) = get(provider, "/metrics", None)?;
+    ensure!(
+        status == 200 && !metrics.contains(CLIENT_SERIES),
+        "{metrics}"
+    );
     Ok(())
 }

@@ -91,9 +91,22 @@ fn not_ready_reason(admin: &AdminContext) -> Option<String> {
 
 pub(super) async fn metrics(State(admin): State<Arc<AdminContext>>) -> Response {
     admin.core.refresh().await;
+    metrics_response(&admin.port.scrape())
+}
+
+/// Serves the port of Apache's Prometheus provider. It may be open to more hosts than the admin port, so it names no client.
+pub(super) async fn provider_metrics(State(admin): State<Arc<AdminContext>>) -> Response {
+    admin.core.refresh().await;
+    metrics_response(&metrics::Scrape {
+        load: Arc::default(),
+        ..admin.port.scrape()
+    })
+}
+
+fn metrics_response(scrape: &metrics::Scrape<'_>) -> Response {
     let kind = [(
         header::CONTENT_TYPE,
         "text/plain; version=0.0.4; charset=utf-8",
     )];
-    (kind, metrics::prometheus_text(&admin.port.scrape())).into_response()
+    (kind, metrics::prometheus_text(scrape)).into_response()
 }

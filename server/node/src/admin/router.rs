@@ -42,7 +42,7 @@ pub(super) fn admin_router(admin: &Arc<AdminContext>) -> Router {
 /// Builds the router of the metrics port, which serves only `/metrics`.
 pub(super) fn metrics_router(admin: &Arc<AdminContext>) -> Router {
     let names = Arc::new(KnownHosts::new(&admin.context.settings));
-    let answer = get(probes::metrics).with_state(admin.clone());
+    let answer = get(probes::provider_metrics).with_state(admin.clone());
     let guard = Guard::new(admin.clone(), names, METRICS);
     Router::new().route(METRICS.path, guarded(answer, guard))
 }

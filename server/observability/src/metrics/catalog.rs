@@ -109,7 +109,7 @@ pub(super) const CATALOG: &[MetricInfo] = &[
     metric(Gauge, "zk_memory_limit_bytes", &[], "bytes", "Memory limit of the process's cgroup, or else the memory of the machine"),
     metric(Histogram, "zk_read_duration_seconds", &[], "seconds", "Time to answer a request of this member's clients that is not logged, including pings. Rounded down to milliseconds"),
     metric(Histogram, "zk_write_duration_seconds", &[], "seconds", "Time to answer a write of this member's clients. Rounded down to milliseconds"),
-    metric(Gauge, "zk_client_requests_per_second", &["client"], "", "Requests answered for each of the ten busiest IP addresses, over 30 seconds. Absent with quorate.page.login=required or without an admin port"),
+    metric(Gauge, "zk_client_requests_per_second", &["client"], "", "Requests answered for each of the ten busiest IP addresses, over 30 seconds. Only on the admin port, and absent with quorate.page.login=required"),
     metric(Gauge, "zk_sessions", &[], "", "Sessions known to this member: global ones and its own local ones"),
     metric(Counter, "zk_sessions_expired_total", &[], "", "Sessions that expired: on the leader global ones, on each member its own local ones"),
     metric(Counter, "zk_limit_reached_total", &["limit"], "", "Times that a limit was reached: see below"),

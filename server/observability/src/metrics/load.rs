@@ -12,10 +12,10 @@ use std::time::Duration;
 use quorate_process::clock::ms;
 use serde::Serialize;
 
-use super::Metrics;
 use super::namespaces::PerNamespace;
 use super::quantiles::Distribution;
 use super::values::Summary;
+use super::{Limit, Metrics};
 
 /// Interval between two samples.
 pub const LOAD_INTERVAL: Duration = Duration::from_secs(5);
@@ -43,6 +43,8 @@ pub struct Load {
     flushes: Latency,
     /// The paths with the largest share of the operations or of the bytes, busiest first.
     paths: Vec<PathLoad>,
+    /// Whether operations in the window were not counted, because their path exceeded the limit of tracked namespaces.
+    has_untracked_paths: bool,
     /// The addresses with the most answered requests, busiest first.
     pub(super) clients: Vec<ClientLoad>,
 }
@@ -93,6 +95,8 @@ struct CounterSample {
     flushes: Distribution,
     read: NamespaceTotals,
     written: NamespaceTotals,
+    /// Number of times that the limit of tracked namespaces was reached.
+    untracked: u64,
     /// Unlike the other counts, these cover only the time since the previous sample.
     clients: Vec<(IpAddr, u64)>,
 }
@@ -121,6 +125,7 @@ impl LoadWindow {
             flushes: metrics.fsync.distribution(),
             read: totals(&metrics.namespaces.read),
             written: totals(&metrics.namespaces.written),
+            untracked: metrics.limits.value(Limit::MetricLabels),
             clients: busiest(clients, SAMPLED_CLIENTS_MAX),
         });
         self.load().unwrap_or_default()
@@ -147,6 +152,7 @@ impl LoadWindow {
                 &throughputs(&now.read, &then.read, window),
                 &throughputs(&now.written, &then.written, window),
             ),
+            has_untracked_paths: now.untracked > then.untracked,
             clients: clients.collect(),
         })
     }
@@ -290,6 +296,7 @@ mod tests {
                 "reads": {"perSecond": 0.0, "bytesPerSecond": 0.0},
                 "writes": {"perSecond": 10.0, "bytesPerSecond": 100.0},
             }],
+            "hasUntrackedPaths": false,
             "clients": [{"address": "192.0.2.1", "perSecond": 10.0}],
         });
         assert_eq!(load, expected);
@@ -320,6 +327,13 @@ mod tests {
         }
         assert_eq!(load["paths"][0]["path"], "/large");
         assert_eq!(load["clients"][0]["address"], "192.0.2.255");
+    }
+
+    #[test]
+    fn report_says_if_a_path_was_not_counted() {
+        let mut server = Server::started();
+        (0..=1000).for_each(|n| server.write(&format!("n{n}"), 1, 1));
+        assert_eq!(server.sample(&[])["hasUntrackedPaths"], true);
     }
 
     #[test]

@@ -67,6 +67,11 @@ impl<K: LabelValue> LabelledCounter<K> {
         }
     }
 
+    pub(super) fn value(&self, kind: K) -> u64 {
+        let found = self.0.iter().find(|(k, _)| *k == kind);
+        found.map_or(0, |(_, counter)| counter.value())
+    }
+
     /// Iterates over the label values and their counters.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &Counter)> {
         self.0.iter().map(|(kind, counter)| (kind.name(), counter))

@@ -63,7 +63,7 @@ fn check_log_info(address: SocketAddr) -> Result<()> {
         "last_log_term",
     ];
     let [snapshot, first, last, first_term, last_term] = integers(address, "lgif", keys)?;
-    ensure!(snapshot <= zxid && (1..=last).contains(&first) && last <= zxid);
+    ensure!(snapshot <= zxid && (1..=last).contains(&first) && last == zxid);
     ensure!([first_term, last_term] == [first >> 32, zxid >> 32]);
     Ok(client.close()?)
 }
@@ -82,6 +82,11 @@ fn words_of_zookeeper_info_have_integers_for_all_columns() -> Result<()> {
             .extend(provider.iter().map(|line| (*line).to_owned()));
         let ensemble = start_ensemble(&settings)?;
         let leader = ensemble.leader()?;
+        for address in ensemble.addresses() {
+            let keys = ["last_log_idx", "last_committed_log_idx"];
+            let [last, committed] = integers(address, "lgif", keys)?;
+            ensure!(last >= committed, "before the first write of the epoch");
+        }
         for server in &ensemble.servers {
             let address = server.client_address();
             check_log_info(address)?;

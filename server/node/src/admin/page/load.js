@@ -12,7 +12,7 @@ function latencyFacts(name, { perSecond, p50Ms, p99Ms }) {
 }
 
 function paths(list) {
-  if (list.length === 0) return note('No znode was read or written.');
+  if (list.length === 0) return note('No successful read or write was counted for a top-level path.');
   const cells = ({ perSecond, bytesPerSecond }) => [rate(perSecond), bytes(Math.round(bytesPerSecond))];
   const rows = list.map((p) => [p.path, ...cells(p.reads), ...cells(p.writes)]);
   return table('Busiest top-level paths: reads on this server, writes on all', ['Path', 'Reads/s', 'Bytes read/s', 'Writes/s', 'Bytes written/s'], rows);
@@ -32,7 +32,9 @@ export function show(load) {
   byId('load-window').textContent = `This server, in the last ${duration(load.windowMs)}`;
   fill(byId('load-facts'), ...facts([
     ...latencyFacts('Reads', load.reads), ...latencyFacts('Writes', load.writes), ...latencyFacts('Flushes', load.flushes)]));
-  fill(byId('load-paths'), paths(load.paths));
+  fill(byId('load-paths'), paths(load.paths), load.hasUntrackedPaths
+    ? el('p', { class: 'fair', text: 'Only 1,000 top-level paths are tracked, and others were used too. The busiest may be missing.' })
+    : null);
   fill(byId('load-clients'), clients(load.clients));
 }
 

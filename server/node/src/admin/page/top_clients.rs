@@ -13,7 +13,7 @@ use crate::net::client_port::Client;
 const LIST_MAX: usize = 10;
 
 /// The statistics of one client connection in a ranking.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClient {
     /// The client's IP address and port.
@@ -23,7 +23,10 @@ pub(super) struct TopClient {
     /// The session id in hexadecimal; `None` until a session is established.
     session: Option<String>,
     /// Requests answered per second, between the last two samples of the load.
-    requests_per_second: u64,
+    requests_per_second: f64,
+    /// The requests behind that rate, as an integer for the ranking.
+    #[serde(skip)]
+    recent_requests: u64,
     /// Number of packets received from the client.
     received: u64,
     /// Number of packets sent to the client.
@@ -43,7 +46,8 @@ impl TopClient {
             address: client.address.to_string(),
             secure: client.secure,
             session: p.session.map(|(id, _)| format!("0x{id:x}")),
-            requests_per_second: p.recent_requests.div_ceil(LOAD_INTERVAL.as_secs()),
+            requests_per_second: p.recent_requests as f64 / LOAD_INTERVAL.as_secs_f64(),
+            recent_requests: p.recent_requests,
             received: client.received.value(),
             sent: client.sent.value(),
             outstanding: client.stats.unanswered() as u64,
@@ -59,7 +63,7 @@ impl TopClient {
 }
 
 /// The top client connections in each ranking.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClients {
     /// Connections sorted by packets sent plus received, descending.
@@ -90,7 +94,7 @@ impl TopClients {
             by_packets: by(TopClient::packets),
             by_outstanding: by(|t| t.outstanding),
             by_latency: by(|t| t.avg_latency_ms),
-            by_rate: by(|t| t.requests_per_second),
+            by_rate: by(|t| t.recent_requests),
         }
     }
 }
@@ -113,7 +117,8 @@ mod tests {
             address: format!("10.0.0.1:{n}"),
             secure: false,
             session: None,
-            requests_per_second: n % 50,
+            requests_per_second: 0.0,
+            recent_requests: n % 50,
             received: n,
             sent: n,
             outstanding: 100 - n,

@@ -43,12 +43,14 @@ pub(super) async fn log_info(context: &ServerContext, status: &Status) -> String
     });
     let index = |zxid: Zxid| zxid.as_u64();
     let term = |zxid: Zxid| u64::from(zxid.epoch().0);
+    // After an election, the commit point is the start of the new epoch, which is no transaction in the log.
+    let last = status.zxid_logged.max(status.zxid_committed);
     let committed = Some(index(status.zxid_committed));
     let values = [
         ("first_log_idx", first.map(index)),
         ("first_log_term", first.map(term)),
-        ("last_log_idx", Some(index(status.zxid_logged))),
-        ("last_log_term", Some(term(status.zxid_logged))),
+        ("last_log_idx", Some(index(last))),
+        ("last_log_term", Some(term(last))),
         ("last_committed_log_idx", Some(index(status.zxid_applied))),
         ("leader_committed_log_idx", committed),
         ("target_committed_log_idx", committed),
