@@ -296,8 +296,9 @@ impl Parameters {
             true => (1..=self.servers).collect(),
             false => self.like_apache,
         };
-        // A vote moves only after a learner has caught up under load. The leader needs `initLimit` within one epoch to
-        // find that segments of the log are too slow for that, and rollovers go on after the faults have ended.
+        // A migration waits for a learner to catch up under load. With backups, the learner first gets the log in
+        // segments, and gets a snapshot only after it has fallen behind for `initLimit` within one epoch. So epochs must
+        // last longer than that.
         let epoch_len_min = match migrates && self.storage.has_backups {
             true => 200,
             false => 0,
