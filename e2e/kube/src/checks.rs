@@ -66,6 +66,7 @@ mod tenants;
 mod tls;
 mod traces;
 mod validation;
+mod versions;
 mod volume_loss;
 mod volumes;
 mod voter_replacement;

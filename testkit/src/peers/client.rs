@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rustls::ClientConfig;
-use thiserror::Error;
-use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
+use zk_wire::client::request::CreateOp;
 use zk_wire::client::{ConnectResponse, MultiOp, MultiResult, Request, WatcherEvent, event, multi};
 use zk_wire::jute::Reader;
-use zk_wire::{Acl, DecodeError, SessionId, Stat, Xid};
+use zk_wire::{DecodeError, SessionId, Stat, Xid};
 
-use super::connection::{self, Connection, Stream};
+use super::connection::{self, Connection, Stream, open_node};
+pub use super::connection::{Failure, framed};
 
 /// ZooKeeper's NoNode error code.
 pub const NO_NODE: i32 = -101;
@@ -41,34 +41,6 @@ pub mod flags {
     pub const PERSISTENT_SEQUENTIAL: i32 = 2;
     /// An ephemeral znode with a sequence number appended to its name.
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
-}
-
-/// The error of a failed request.
-#[derive(Debug, Error)]
-pub enum Failure {
-    /// The server returned this error code, and changed nothing.
-    #[error("the server answered error {0}")]
-    Refused(i32),
-    /// The connection failed or timed out, so the outcome of a write is unknown.
-    #[error("connection lost: {0}")]
-    Lost(#[from] io::Error),
-    /// The session is unknown or has expired.
-    #[error("the server refused the session")]
-    Session,
-    /// The server's frame is not a valid reply to the request.
-    #[error("bad reply: {0}")]
-    Reply(#[from] DecodeError),
-}
-
-impl Failure {
-    /// The server's error code, if the server refused the request.
-    #[must_use]
-    pub fn code(&self) -> Option<i32> {
-        match self {
-            Self::Refused(code) => Some(*code),
-            Self::Lost(_) | Self::Session | Self::Reply(_) => None,
-        }
-    }
 }
 
 /// A session with one server.
@@ -364,30 +336,10 @@ pub fn create_op(path: &str, data: &[u8]) -> MultiOp {
     }
 }
 
-pub(super) fn open_node(path: &str, data: &[u8], flags: i32) -> CreateRequest {
-    CreateRequest {
-        path: path.to_owned(),
-        data: Some(Bytes::copy_from_slice(data)),
-        acl: Some(vec![Acl::world(31)]),
-        flags,
-        ttl_ms: NO_TTL,
-    }
-}
-
 fn open(address: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, limit)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
     Ok(stream)
-}
-
-/// Prefixes `content` with its length, as a frame of the wire protocol.
-#[must_use]
-pub fn framed(content: &[u8]) -> Vec<u8> {
-    let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
-    let mut raw = Vec::with_capacity(content.len() + 4);
-    raw.extend_from_slice(&len.to_be_bytes());
-    raw.extend_from_slice(content);
-    raw
 }

@@ -11,7 +11,7 @@ use std::{fmt, fs};
 
 use anyhow::Result;
 
-use super::server::Ports;
+use super::ports;
 
 /// The default `tickTime` of test servers.
 pub(super) const TICK: Duration = Duration::from_millis(500);
@@ -25,6 +25,40 @@ pub enum Role {
     Participant,
     /// The line says `observer`.
     Observer,
+}
+
+/// The loopback ports of a server.
+#[derive(Debug, Clone, Copy)]
+pub struct Ports {
+    /// The client port.
+    pub client: u16,
+    /// The quorum port, to which learners connect while the server leads.
+    pub quorum: u16,
+    /// The leader election port.
+    pub election: u16,
+    /// The admin HTTP port. Apache servers use it only if a test enables it.
+    pub admin: u16,
+}
+
+impl Ports {
+    /// Allocates four ports that no other test will get.
+    ///
+    /// # Errors
+    /// Fails if no port is free.
+    pub fn free() -> Result<Self> {
+        Ok(Self {
+            client: ports::free()?,
+            quorum: ports::free()?,
+            election: ports::free()?,
+            admin: ports::free()?,
+        })
+    }
+
+    /// The `server.N` line of the voter `id` with these ports on 127.0.0.1.
+    #[must_use]
+    pub fn member_line(self, id: u8) -> MemberLine {
+        MemberLine::new(id, self.quorum, self.election)
+    }
 }
 
 /// A `server.N` line. It is displayed without a line break.

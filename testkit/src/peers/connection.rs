@@ -12,18 +12,45 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use zk_wire::client::request::CreateOp;
+use thiserror::Error;
+use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
 use zk_wire::jute::Reader;
-use zk_wire::{SessionId, Xid, Zxid, frame};
-
-use super::client::{Failure, framed, open_node};
+use zk_wire::{Acl, DecodeError, SessionId, Xid, Zxid, frame};
 
 /// Maximum size of a frame from the server.
 const FRAME_LEN_MAX: usize = 64 << 20;
 
 /// Number of bytes requested in each socket read.
 const READ_LEN: usize = 16 << 10;
+
+/// The error of a failed request.
+#[derive(Debug, Error)]
+pub enum Failure {
+    /// The server returned this error code, and changed nothing.
+    #[error("the server answered error {0}")]
+    Refused(i32),
+    /// The connection failed or timed out, so the outcome of a write is unknown.
+    #[error("connection lost: {0}")]
+    Lost(#[from] io::Error),
+    /// The session is unknown or has expired.
+    #[error("the server refused the session")]
+    Session,
+    /// The server's frame is not a valid reply to the request.
+    #[error("bad reply: {0}")]
+    Reply(#[from] DecodeError),
+}
+
+impl Failure {
+    /// The server's error code, if the server refused the request.
+    #[must_use]
+    pub fn code(&self) -> Option<i32> {
+        match self {
+            Self::Refused(code) => Some(*code),
+            Self::Lost(_) | Self::Session | Self::Reply(_) => None,
+        }
+    }
+}
 
 /// The xid that the protocol reserves for pings.
 const PING_XID: i32 = -2;
@@ -276,4 +303,24 @@ fn read_buffered(stream: &mut dyn Stream, unread: &mut BytesMut) -> Result<Bytes
         }
         unread.extend_from_slice(part.get(..len).unwrap_or_default());
     }
+}
+
+pub(super) fn open_node(path: &str, data: &[u8], flags: i32) -> CreateRequest {
+    CreateRequest {
+        path: path.to_owned(),
+        data: Some(Bytes::copy_from_slice(data)),
+        acl: Some(vec![Acl::world(31)]),
+        flags,
+        ttl_ms: NO_TTL,
+    }
+}
+
+/// Prefixes `content` with its length, as a frame of the wire protocol.
+#[must_use]
+pub fn framed(content: &[u8]) -> Vec<u8> {
+    let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
+    let mut raw = Vec::with_capacity(content.len() + 4);
+    raw.extend_from_slice(&len.to_be_bytes());
+    raw.extend_from_slice(content);
+    raw
 }

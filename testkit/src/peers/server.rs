@@ -12,8 +12,8 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::config::{self, MemberLine, Role};
-use super::{Process, apache, apache_crashes, files, four_letter, ports, quorate, wait_for};
+use super::config::{self, MemberLine, Ports, Role};
+use super::{Process, apache, apache_crashes, files, four_letter, quorate, wait_for};
 use crate::{plain_http, shell};
 
 /// Timeout for a request of the status page.
@@ -36,40 +36,6 @@ impl Kind {
             Self::Apache => "Apache",
             Self::Quorate => "Quorate",
         }
-    }
-}
-
-/// The loopback ports of a server.
-#[derive(Debug, Clone, Copy)]
-pub struct Ports {
-    /// The client port.
-    pub client: u16,
-    /// The quorum port, to which learners connect while the server leads.
-    pub quorum: u16,
-    /// The leader election port.
-    pub election: u16,
-    /// The admin HTTP port. Apache servers use it only if a test enables it.
-    pub admin: u16,
-}
-
-impl Ports {
-    /// Allocates four ports that no other test will get.
-    ///
-    /// # Errors
-    /// Fails if no port is free.
-    pub fn free() -> Result<Self> {
-        Ok(Self {
-            client: ports::free()?,
-            quorum: ports::free()?,
-            election: ports::free()?,
-            admin: ports::free()?,
-        })
-    }
-
-    /// The `server.N` line of the voter `id` with these ports on 127.0.0.1.
-    #[must_use]
-    pub fn member_line(self, id: u8) -> MemberLine {
-        MemberLine::new(id, self.quorum, self.election)
     }
 }
 

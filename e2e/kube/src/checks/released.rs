@@ -9,76 +9,22 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::progress::PollResult;
 use quorate_testkit::released::{self, Release};
 use serde_json::{Value, json};
-use tempfile::NamedTempFile;
 
 use super::backups::{begin, delete, on_volume, with_volume};
 use super::faults::check_writes;
 use super::lock_holder::with_lock;
 use super::tenants::{Neighbours, upgrade_tenants_from};
 use super::validation::set;
-use super::{CheckContext, READY_LIMIT, published, reset_ensemble};
-use crate::images::{self, Images};
-use crate::install::{CHART, again, remove, values, wait_for_old_operators};
+use super::versions::{Versions, image_value, with_release};
+use super::{CheckContext, READY_LIMIT, published};
 use crate::zke::{Zke, is_ready, role};
-use crate::{CLIENT_PORT, OPERATOR_NAMESPACE, connect, repository_file};
+use crate::{CLIENT_PORT, OPERATOR_NAMESPACE, connect};
 
 /// An image that no node has, and that is never pulled.
 const BROKEN_IMAGE: &str = "quorate.dev/absent:1";
 
 /// The first release that has tenants.
 const FIRST_WITH_TENANTS: &str = "ab81d403";
-
-/// The images of the release to upgrade from, and of the current checkout.
-pub(super) struct Versions {
-    pub(super) old: Images,
-    pub(super) new: Images,
-    /// The chart's values for the new images.
-    values: NamedTempFile,
-}
-
-impl Versions {
-    /// Installs the current chart and operator, with `changes` to their values.
-    pub(super) fn install_current(
-        &self,
-        context: &CheckContext<'_>,
-        changes: &Value,
-    ) -> Result<()> {
-        let kubectl = context.zke.kubectl;
-        again(
-            kubectl,
-            &repository_file(CHART),
-            self.values.path(),
-            changes,
-        )?;
-        wait_for_old_operators(context.progress, kubectl)
-    }
-}
-
-/// Runs `work` with the chart, the CRDs and the operator of `release`, and then installs the current ones again.
-pub(super) fn with_release(
-    context: &CheckContext<'_>,
-    release: &Release,
-    work: impl FnOnce(&Versions) -> Result<String>,
-) -> Result<String> {
-    let kubectl = context.zke.kubectl;
-    let versions = Versions {
-        old: images::load_from(context.progress, context.layout, &release.directory)?,
-        new: images::load(context.progress, context.layout)?,
-        values: NamedTempFile::new()?,
-    };
-    std::fs::write(&versions.values, values(kubectl)?.to_string())?;
-    delete(&context.zke)?;
-    remove(kubectl)?;
-    let Images { server, operator } = &versions.old;
-    let images = json!({ "image": image_value(operator)?, "serverImage": image_value(server)? });
-    let chart = release.directory.join(CHART);
-    let done =
-        again(kubectl, &chart, versions.values.path(), &images).and_then(|()| work(&versions));
-    versions.install_current(context, &json!({}))?;
-    reset_ensemble(context)?;
-    done.map(|summary| format!("from {}: {summary}", release.commit))
-        .with_context(|| format!("from {}", release.commit))
-}
 
 pub(super) fn operator_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
     upgrade_from(context, &released::latest()?)
@@ -293,12 +239,4 @@ pub(super) fn check_restore(
     let mut client = open()?;
     check_writes(&mut client, acknowledged).context("in the restored backup")?;
     Ok(client.close()?)
-}
-
-/// The chart's value for an image reference.
-fn image_value(reference: &str) -> Result<Value> {
-    let (repository, tag) = reference
-        .rsplit_once(':')
-        .context("an image without a tag")?;
-    Ok(json!({ "repository": repository, "tag": tag }))
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::client::flags::PERSISTENT;
-use quorate_testkit::peers::server::Ports;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::{Client, Kind, Server, Settings, ports};
 use quorate_testkit::progress::Progress;
 use zk_wire::client::request::ReconfigRequest;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use quorate_observability::metrics::INACTIVE_METRICS;
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::{self, Role};
-use quorate_testkit::peers::server::Ports;
 use rustix::process::Signal;
 use zk_wire::client::Request;
 

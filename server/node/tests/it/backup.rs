@@ -5,8 +5,8 @@ use std::process::{Child, Command, Output};
 
 use jiff::Timestamp;
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::{self, MemberLine};
-use quorate_testkit::peers::server::Ports;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use zk_wire::client::Request;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::{self, Role};
-use quorate_testkit::peers::server::Ports;
 use rustix::process::Signal;
 use zk_storage::inspect::snapshots;
 

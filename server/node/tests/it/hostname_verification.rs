@@ -3,8 +3,8 @@
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::write_member;
-use quorate_testkit::peers::server::Ports;
 use quorate_testkit::peers::{Connection, connection};
 use quorate_testkit::pki::{Authority, client_config};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::{self, MemberLine};
-use quorate_testkit::peers::server::Ports;
 use quorate_testkit::relay::{Hooks, Relay};
 
 use crate::ensemble::{leader_of, wait_equal};

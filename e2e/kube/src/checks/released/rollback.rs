@@ -15,7 +15,7 @@ use quorate_testkit::released;
 use rustls::ClientConfig;
 use serde_json::{Value, json};
 
-use super::{Versions, check_restore, wait_image, with_release};
+use super::{check_restore, wait_image};
 use crate::checks::backups::{UPLOADED_LIMIT, create_volume, on_volume, with_name};
 use crate::checks::faults::check_writes;
 use crate::checks::lock_holder::with_lock_as;
@@ -23,6 +23,7 @@ use crate::checks::plugin::plugin;
 use crate::checks::tenants::Neighbours;
 use crate::checks::tls::{SECURE_PORT, SESSION, authorities, client_trusting};
 use crate::checks::validation::set;
+use crate::checks::versions::{Versions, with_release};
 use crate::checks::{CheckContext, READY_LIMIT, published};
 use crate::load::Load;
 use crate::zke::{pod_name, role};

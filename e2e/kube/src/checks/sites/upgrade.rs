@@ -16,10 +16,11 @@ use super::workload::Workload;
 use super::{eventually, on_host};
 use crate::checks::lock_holder::with_lock_as;
 use crate::checks::plugin::plugin;
-use crate::checks::released::{Versions, check_restore, wait_image, with_release};
+use crate::checks::released::{check_restore, wait_image};
 use crate::checks::tenants::Neighbours;
 use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
 use crate::checks::validation::set;
+use crate::checks::versions::{Versions, with_release};
 use crate::checks::{CheckContext, backups};
 use crate::install;
 

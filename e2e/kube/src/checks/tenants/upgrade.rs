@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::tenant::{Binding, Tenant};
 use crate::checks::lock_holder::with_lock_as;
-use crate::checks::released::{Versions, with_release};
+use crate::checks::versions::{Versions, with_release};
 use crate::checks::{CheckContext, manifest};
 
 pub(in crate::checks) fn released_tenants_keep_working(

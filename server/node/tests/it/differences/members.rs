@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::{self, Role};
-use quorate_testkit::peers::server::Ports;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 

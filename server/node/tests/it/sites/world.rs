@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 use quorate_admin::site::{REGISTRY_PATH, SURVEY_PATH, Survey};
 use quorate_testkit::peers::Connection;
+use quorate_testkit::peers::config::Ports;
 use quorate_testkit::peers::config::write_member;
-use quorate_testkit::peers::server::Ports;
 use serde_json::{Value, json};
 
 use crate::process::{Server, TIMEOUT, wait_for, write_config};
