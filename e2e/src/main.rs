@@ -189,7 +189,7 @@ enum ImageJob {
     },
     /// Import an image archive on every node.
     Load {
-        /// The archive.
+        /// The image archive to import.
         archive: PathBuf,
         /// Name of the cluster.
         #[arg(long, default_value = CLUSTER)]

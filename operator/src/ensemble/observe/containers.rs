@@ -131,8 +131,7 @@ fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
     if state.running.is_some() {
         return None;
     }
-    let waiting = state.waiting.as_ref();
-    let reason = waiting.and_then(|waiting| waiting.reason.as_deref());
+    let reason = waiting_reason(container);
     if let Some(end) = current_exit(container) {
         let reason = reason.map_or_else(String::new, |reason| format!("{reason}: "));
         return Some(ContainerProblem {
@@ -142,6 +141,7 @@ fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
     }
     let fault = reason.and_then(fault_of_waiting_reason);
     let reason = reason.unwrap_or("Waiting");
+    let waiting = state.waiting.as_ref();
     let message = waiting.and_then(|waiting| waiting.message.as_deref());
     Some(ContainerProblem {
         fault,
@@ -156,11 +156,16 @@ fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
 /// create the container this time.
 fn current_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let state = container.state.as_ref()?;
-    let reason = state.waiting.as_ref().and_then(|w| w.reason.as_deref());
-    if state.running.is_some() || reason.and_then(fault_of_waiting_reason).is_some() {
+    let fault = waiting_reason(container).and_then(fault_of_waiting_reason);
+    if state.running.is_some() || fault.is_some() {
         return None;
     }
     (state.terminated.as_ref()).or_else(|| last_termination(container))
+}
+
+fn waiting_reason(container: &ContainerStatus) -> Option<&str> {
+    let waiting = container.state.as_ref()?.waiting.as_ref()?;
+    waiting.reason.as_deref()
 }
 
 /// Maps a kubelet's waiting reason to a fault; `None` for reasons that do not indicate an image or creation error.

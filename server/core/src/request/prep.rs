@@ -175,7 +175,8 @@ impl Prep<'_> {
             Request::SetAcl { path, acl, version } => self.set_acl(path, acl.as_deref(), *version),
             Request::Reconfig(request) => self.reconfig(request),
             Request::Restore(body) => self.restore(body),
-            // A learner that forwards one of these gets an error. A close arrives as `Write::CloseSession`.
+            // The remaining requests create no transaction here, so a learner that forwards one gets an error. The
+            // request to close a session reaches the leader as `Write::CloseSession`.
             Request::Exists { .. }
             | Request::GetData { .. }
             | Request::GetAcl { .. }

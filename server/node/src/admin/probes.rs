@@ -94,7 +94,8 @@ pub(super) async fn metrics(State(admin): State<Arc<AdminContext>>) -> Response 
     metrics_response(&admin.port.scrape())
 }
 
-/// Serves the port of Apache's Prometheus provider. It may be open to more hosts than the admin port, so it names no client.
+/// Serves the metrics on the port of Apache's Prometheus provider, without the clients' addresses: more hosts may reach
+/// that port than the admin port.
 pub(super) async fn provider_metrics(State(admin): State<Arc<AdminContext>>) -> Response {
     admin.core.refresh().await;
     metrics_response(&metrics::Scrape {

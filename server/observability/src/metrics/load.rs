@@ -97,7 +97,7 @@ struct CounterSample {
     written: NamespaceTotals,
     /// Number of times that the limit of tracked namespaces was reached.
     untracked: u64,
-    /// Unlike the other counts, these cover only the time since the previous sample.
+    /// The requests of each client since the previous sample. All other fields count from the start of the process.
     clients: Vec<(IpAddr, u64)>,
 }
 
@@ -221,7 +221,7 @@ fn busiest_paths(
         let bytes: f64 = all.values().map(|of| of.bytes_per_second).sum();
         for (name, of) in all {
             let share = shares.entry(name).or_default();
-            // `max` ignores the NaN of a total of 0.
+            // If a total is 0, the share is 0/0, which is NaN. `f64::max` then returns its other argument.
             *share = share
                 .max(of.per_second / operations)
                 .max(of.bytes_per_second / bytes);

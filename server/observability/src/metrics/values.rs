@@ -62,14 +62,18 @@ impl<K: LabelValue> Default for LabelledCounter<K> {
 impl<K: LabelValue> LabelledCounter<K> {
     /// Increments the counter for the label value `kind`.
     pub fn count(&self, kind: K) {
-        if let Some((_, counter)) = self.0.iter().find(|(k, _)| *k == kind) {
+        if let Some(counter) = self.counter(kind) {
             counter.inc();
         }
     }
 
     pub(super) fn value(&self, kind: K) -> u64 {
+        self.counter(kind).map_or(0, Counter::value)
+    }
+
+    fn counter(&self, kind: K) -> Option<&Counter> {
         let found = self.0.iter().find(|(k, _)| *k == kind);
-        found.map_or(0, |(_, counter)| counter.value())
+        found.map(|(_, counter)| counter)
     }
 
     /// Iterates over the label values and their counters.

@@ -219,9 +219,10 @@ impl Conditions {
         }
     }
 
-    /// Whether the degradations are mild enough that a client must stay connected. Its writes, behind which its pings
-    /// wait, must take at most a sixth of its session timeout. A lease renewal must take at most a fifth, unless the
-    /// client has no lock and replication keeps its session alive.
+    /// Whether the degradations are mild enough that `client` must stay connected. That needs both of:
+    /// - A write takes at most a sixth of the session timeout, because the client's pings queue behind its writes.
+    /// - A lease renewal takes at most a fifth. A client without a lock needs no renewal if its server's heartbeats
+    ///   report the session to the leader within half of the timeout.
     pub(super) fn is_healthy(&self, params: &Parameters, client: &ClientPlan) -> bool {
         let is_quick = |us, parts: u64| us + self.throttle_us <= client.timeout_us / parts;
         let touch_us = params.tick_ms * 500 + self.round_trip_us() + self.backlog_us();

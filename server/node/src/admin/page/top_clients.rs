@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use quorate_observability::metrics::LOAD_INTERVAL;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::net::client_port::Client;
 
@@ -22,10 +22,8 @@ pub(super) struct TopClient {
     secure: bool,
     /// The session id in hexadecimal; `None` until a session is established.
     session: Option<String>,
-    /// Requests answered per second, between the last two samples of the load.
-    requests_per_second: f64,
-    /// The requests behind that rate, as an integer for the ranking.
-    #[serde(skip)]
+    /// Number of requests that were answered between the last two samples of the load. The JSON has their rate.
+    #[serde(rename = "requestsPerSecond", serialize_with = "per_second")]
     recent_requests: u64,
     /// Number of packets received from the client.
     received: u64,
@@ -39,6 +37,14 @@ pub(super) struct TopClient {
     max_latency_ms: u64,
 }
 
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn per_second<S: Serializer>(requests: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_f64(*requests as f64 / LOAD_INTERVAL.as_secs_f64())
+}
+
 impl TopClient {
     fn from_client(client: &Client) -> Self {
         let p = client.stats.snapshot();
@@ -46,7 +52,6 @@ impl TopClient {
             address: client.address.to_string(),
             secure: client.secure,
             session: p.session.map(|(id, _)| format!("0x{id:x}")),
-            requests_per_second: p.recent_requests as f64 / LOAD_INTERVAL.as_secs_f64(),
             recent_requests: p.recent_requests,
             received: client.received.value(),
             sent: client.sent.value(),
@@ -117,7 +122,6 @@ mod tests {
             address: format!("10.0.0.1:{n}"),
             secure: false,
             session: None,
-            requests_per_second: 0.0,
             recent_requests: n % 50,
             received: n,
             sent: n,
