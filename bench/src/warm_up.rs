@@ -17,6 +17,9 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// that one period with a snapshot or a garbage collection does not decide.
 const WINDOW_LEN: usize = 3;
 
+/// Number of periods whose median is the cost after a warm-up, with `--double-warm-up`.
+const COMPARED_LEN: usize = 2 * WINDOW_LEN;
+
 /// The highest share of the compilers in the CPU time of settled servers.
 const COMPILING_SHARE_MAX: f64 = 0.03;
 
@@ -37,12 +40,16 @@ struct Period {
     compiling_share: f64,
 }
 
+fn median_cost(periods: &[Period]) -> f64 {
+    median(&Vec::from_iter(periods.iter().map(|period| period.cost)))
+}
+
 /// Returns the median cost of the window that ends `skipped` windows before the last period.
 fn window_cost(periods: &[Period], skipped: usize) -> Option<f64> {
-    let window = periods.rchunks_exact(WINDOW_LEN).nth(skipped)?;
-    Some(median(&Vec::from_iter(
-        window.iter().map(|period| period.cost),
-    )))
+    periods
+        .rchunks_exact(WINDOW_LEN)
+        .nth(skipped)
+        .map(median_cost)
 }
 
 fn is_settled(periods: &[Period]) -> bool {
@@ -52,6 +59,17 @@ fn is_settled(periods: &[Period]) -> bool {
     let last_window = periods.iter().rev().take(WINDOW_LEN);
     let compiling: f64 = last_window.map(|period| period.compiling_share).sum();
     compiling / WINDOW_LEN as f64 <= COMPILING_SHARE_MAX && last >= before * (1.0 - FALL_MAX)
+}
+
+/// Returns the change in percent from the cost after a warm-up to the cost after one of twice the length. `later` has
+/// the periods after the warm-up: as many again, and then `COMPARED_LEN`.
+///
+/// The warm-up's own last window is no reference. The warm-up ends when that window is not cheaper than the one before,
+/// which selects a window that was slow by chance.
+fn doubled_change(later: &[Period]) -> Option<f64> {
+    let once = later.first_chunk::<COMPARED_LEN>()?;
+    let twice = later.last_chunk::<COMPARED_LEN>()?;
+    Some((median_cost(twice) / median_cost(once) - 1.0) * 100.0)
 }
 
 /// Warms the servers up for a measurement that lasts for `time`, and returns the figures of the warm-up.
@@ -88,12 +106,11 @@ fn settle(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) -> R
         );
         periods.push(run_period(fleet, &mut load)?);
     }
-    let mut further = Vec::new();
-    while fleet.options().double_warm_up && further.len() < periods.len() {
-        further.push(run_period(fleet, &mut load)?);
+    let mut later = Vec::new();
+    while fleet.options().double_warm_up && later.len() < periods.len() + COMPARED_LEN {
+        later.push(run_period(fleet, &mut load)?);
     }
-    let costs = window_cost(&periods, 0).zip(window_cost(&further, 0));
-    let change = costs.map(|(settled, doubled)| (doubled / settled - 1.0) * 100.0);
+    let change = doubled_change(&later);
     Ok(Vec::from_iter(
         change.map(|change| (Figure::DoubledWarmUp, change)),
     ))
@@ -115,6 +132,17 @@ fn run_period(fleet: &mut Fleet, mut load: impl FnMut(Duration) -> Result<u64>) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn doubled_warm_up_compares_the_medians_of_its_first_and_last_periods() {
+        let costs = [80, 80, 200, 80, 80, 80, 70, 70, 60, 60, 60, 200, 60, 60];
+        let later = costs.map(|cost| Period {
+            cost: f64::from(cost),
+            compiling_share: 0.0,
+        });
+        assert_eq!(doubled_change(&later), Some(-25.0));
+        assert_eq!(doubled_change(&[]), None);
+    }
 
     #[test]
     fn servers_are_settled_only_with_a_flat_cost_and_idle_compilers() {
