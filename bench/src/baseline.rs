@@ -157,9 +157,7 @@ fn connect_peers(config: &Config) -> Result<Vec<(usize, TcpStream)>> {
             socket.write_all(&id)?;
             socket.read_exact(&mut id).map(|()| socket)
         };
-        let socket = wait_for("the leader", CONNECT_TIMEOUT, || {
-            dial().map_err(|error| error.to_string())
-        })?;
+        let socket = wait_for("the leader", CONNECT_TIMEOUT, || Ok(dial()?))?;
         return Ok(vec![(LEADER, socket)]);
     }
     let listener = TcpListener::bind(leader)?;

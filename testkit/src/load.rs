@@ -140,7 +140,7 @@ impl Load {
             if let Err(error) = meanwhile() {
                 return Ok(Err(error));
             }
-            Err(format!("{} of {goal} writes", self.count()))
+            bail!("{} of {goal} writes", self.count())
         })?
     }
 

@@ -37,17 +37,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 ///
 /// # Errors
 /// Fails after `limit`, with the last error of `check` in the message.
-pub fn wait_for<T>(
-    what: &str,
-    limit: Duration,
-    mut check: impl FnMut() -> std::result::Result<T, String>,
-) -> Result<T> {
+pub fn wait_for<T>(what: &str, limit: Duration, mut check: impl FnMut() -> Result<T>) -> Result<T> {
     let began = Instant::now();
     loop {
         match check() {
             Ok(value) => return Ok(value),
             Err(why) if began.elapsed() > limit => {
-                bail!("{what}: not within {:.1} s: {why}", limit.as_secs_f32())
+                bail!("{what}: not within {:.1} s: {why:#}", limit.as_secs_f32())
             }
             Err(_) => thread::sleep(POLL_INTERVAL),
         }

@@ -67,7 +67,7 @@ struct RetryConnect;
 
 impl Hooks for RetryConnect {
     fn connect(&self, _client: &TcpStream, target: SocketAddr) -> io::Result<TcpStream> {
-        let connect = || TcpStream::connect(target).map_err(|error| error.to_string());
+        let connect = || Ok(TcpStream::connect(target)?);
         wait_for("a connection", CONNECT_TIMEOUT, connect).map_err(|error| {
             eprintln!("the relay to {target} dropped a connection: {error:#}");
             io::Error::other(error)

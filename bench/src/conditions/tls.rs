@@ -50,7 +50,7 @@ pub fn enable(server: &mut Server) -> Result<Endpoint> {
 /// Fails if the port does not open in time.
 pub fn wait_listening(endpoint: &Endpoint) -> Result<()> {
     wait_for("the secure client port", START_LIMIT, || {
-        let connected = TcpStream::connect(endpoint.address);
-        connected.map(drop).map_err(|error| error.to_string())
+        TcpStream::connect(endpoint.address)?;
+        Ok(())
     })
 }

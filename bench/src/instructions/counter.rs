@@ -78,9 +78,7 @@ fn wait_serving(address: SocketAddr, process: &mut Process) -> Result<()> {
         if let Ok(Some(status)) = process.ended() {
             return Ok(Err(anyhow::anyhow!("the server ended with {status}")));
         }
-        four_letter::mode(address)
-            .map(Ok)
-            .map_err(|error| error.to_string())
+        four_letter::mode(address).map(Ok)
     });
     mode.flatten().map(drop).with_context(|| process.log_tail())
 }

@@ -106,11 +106,9 @@ impl Workload {
         client.close()?;
         // Otherwise a race with the server's shutdown would decide whether the removal of watches is counted.
         wait_for("the removal of all watches", TIMEOUT, || {
-            let summary = four_letter::ask(address, "wchs").map_err(|error| error.to_string())?;
-            summary
-                .contains("Total watches:0")
-                .then_some(())
-                .ok_or(summary)
+            let summary = four_letter::ask(address, "wchs")?;
+            ensure!(summary.contains("Total watches:0"), "{summary}");
+            Ok(())
         })
     }
 }

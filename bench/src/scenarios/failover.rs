@@ -108,8 +108,8 @@ fn first_write(address: SocketAddr, nodes: u64, limit: Duration) -> Result<Durat
     let began = Instant::now();
     let path = tree::last_path(nodes)?;
     wait_for(&format!("a write through {address}"), limit, || {
-        let mut client = Client::connect(address, ATTEMPT_TIMEOUT).map_err(|e| e.to_string())?;
-        client.set(&path, b"").map_err(|e| e.to_string())?;
+        let mut client = Client::connect(address, ATTEMPT_TIMEOUT)?;
+        client.set(&path, b"")?;
         Ok(began.elapsed())
     })
 }

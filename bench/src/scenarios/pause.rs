@@ -97,7 +97,7 @@ fn write_until_next_epoch(
         while client.set(path, b"").is_err() {
             let left = TIMEOUT.checked_sub(attempted.elapsed());
             client = wait_for("a reconnect", left.context("no write succeeds")?, || {
-                Client::resume(address, TIMEOUT, client.session()).map_err(|e| e.to_string())
+                Ok(Client::resume(address, TIMEOUT, client.session())?)
             })?;
         }
         longest = longest.max(attempted.elapsed());

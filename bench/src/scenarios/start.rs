@@ -75,8 +75,8 @@ fn fill_log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Re
 /// Waits until the server at `address` answers a read of `path`.
 fn wait_node(address: SocketAddr, path: &str, limit: Duration) -> Result<()> {
     wait_for(&format!("{path} at {address}"), limit, || {
-        let mut client = Client::connect(address, ATTEMPT_TIMEOUT).map_err(|e| e.to_string())?;
-        client.get(path, false).map_err(|e| e.to_string())?;
-        client.close().map_err(|e| e.to_string())
+        let mut client = Client::connect(address, ATTEMPT_TIMEOUT)?;
+        client.get(path, false)?;
+        Ok(client.close()?)
     })
 }

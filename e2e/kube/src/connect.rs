@@ -64,7 +64,7 @@ pub(super) fn pod(pod: &Value, port: u16) -> Result<SocketAddr> {
 /// Opens a session through a Service, with retries. Connections are refused until kube-proxy has learned of the ready pods.
 pub(super) fn client(service: SocketAddr) -> Result<Client> {
     wait_for("the Service", SERVICE_LIMIT, || {
-        Client::connect(service, SESSION).map_err(|error| error.to_string())
+        Ok(Client::connect(service, SESSION)?)
     })
 }
 

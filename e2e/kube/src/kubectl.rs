@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use quorate_testkit::peers::wait_for;
 use quorate_testkit::shell;
 use quorate_testkit::tools;
@@ -86,11 +86,9 @@ impl Kubectl {
         let words = ["delete", "pods", "--namespace", namespace, "--wait=false"];
         self.run(&[&words[..], selection].concat())?;
         wait_for("deleted pods to go", DELETED_LIMIT, || {
-            let present = uids(&[], listed).map_err(|error| error.to_string())?;
+            let present = uids(&[], listed)?;
             let stays = deleted.split_whitespace().find(|uid| present.contains(uid));
-            stays.map_or(Ok(()), |uid| {
-                Err(format!("the pod with the uid {uid} stays"))
-            })
+            stays.map_or(Ok(()), |uid| bail!("the pod with the uid {uid} stays"))
         })
     }
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use quorate_testkit::peers::client::flags;
 use quorate_testkit::peers::{Client, Failure, wait_for};
 
@@ -73,9 +73,8 @@ impl Load {
         let from = self.acknowledged();
         wait_for("acknowledged writes", within, || {
             let got = self.acknowledged() - from;
-            (got >= more)
-                .then_some(())
-                .ok_or(format!("{got} of {more}"))
+            ensure!(got >= more, "{got} of {more}");
+            Ok(())
         })
     }
 

@@ -73,9 +73,11 @@ impl LockClients {
         let from = turns();
         wait_for("turns of the lock", within, || {
             let got = turns() - from;
-            (got >= more || self.threads.iter().any(JoinHandle::is_finished))
-                .then_some(())
-                .ok_or(format!("{got} of {more}"))
+            ensure!(
+                got >= more || self.threads.iter().any(JoinHandle::is_finished),
+                "{got} of {more}"
+            );
+            Ok(())
         })
     }
 

@@ -76,10 +76,8 @@ impl Prometheus {
             _discovery: discovery,
             _directory: directory,
         };
-        wait_for("Prometheus", START_LIMIT, || {
-            api::get(address, "/-/ready").map_err(|error| format!("{error:#}"))
-        })
-        .with_context(|| shell::log_tail(&log))?;
+        wait_for("Prometheus", START_LIMIT, || api::get(address, "/-/ready"))
+            .with_context(|| shell::log_tail(&log))?;
         Ok(started)
     }
 

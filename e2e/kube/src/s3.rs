@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use quorate_testkit::peers::process::Process;
 use quorate_testkit::peers::{ports, wait_for};
 use quorate_testkit::plain_http;
@@ -146,7 +146,7 @@ impl S3 {
             Ok(())
         };
         wait_for("MinIO", START_LIMIT, || {
-            is_ready().map_err(|error| format!("{error:#}: {}", process.log_tail()))
+            is_ready().map_err(|error| anyhow!("{error:#}: {}", process.log_tail()))
         })?;
         self.process = Some(process);
         Ok(())

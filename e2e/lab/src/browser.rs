@@ -48,9 +48,9 @@ impl Browser {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         wait_for("chromedriver", START_LIMIT, || {
             if let Ok(Some(status)) = driver.ended() {
-                return Err(format!("it ended with {status}: {}", driver.log_tail()));
+                bail!("it ended with {status}: {}", driver.log_tail());
             }
-            TcpStream::connect(address).map_err(|e| e.to_string())
+            Ok(TcpStream::connect(address)?)
         })?;
         let runtime = runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -105,11 +105,9 @@ impl Browser {
     /// Fails if `part` does not appear within `limit`.
     pub fn wait_text(&self, css: &str, part: &str, limit: Duration) -> Result<String> {
         wait_for(&format!("{part:?} in {css}"), limit, || {
-            let text = self.text(css).map_err(|e| e.to_string())?;
-            if text.contains(part) {
-                return Ok(text);
-            }
-            Err(format!("it shows {text:?}"))
+            let text = self.text(css)?;
+            ensure!(text.contains(part), "it shows {text:?}");
+            Ok(text)
         })
     }
 

@@ -14,7 +14,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use quorate_testkit::docs::root;
 use quorate_testkit::peers::{Ensemble, Kind, Server, Settings, four_letter, ports, wait_for};
@@ -158,7 +158,7 @@ fn as_client(kind: Kind, case: &Case, files: &Files) -> Result<Outcome> {
     let mut ensemble = Ensemble::start(kind, 1, &settings)?;
     let address = format!("127.0.0.1:{port}");
     wait_for("the TLS port", LIMIT, || {
-        std::net::TcpStream::connect(&address).map_err(|e| e.to_string())
+        Ok(std::net::TcpStream::connect(&address)?)
     })?;
     let mut client = Command::new("timeout")
         .args([
@@ -180,13 +180,11 @@ fn as_client(kind: Kind, case: &Case, files: &Files) -> Result<Outcome> {
     let accepted = client.wait_with_output()?.stdout.starts_with(b"imok");
     let server = ensemble.server(1)?;
     if let (Kind::Quorate, false, [Some(cause), _]) = (kind, accepted, case.refused) {
-        let has_cause = || {
-            log_of(server)
-                .ok()
-                .filter(|log| log.contains(cause))
-                .ok_or_else(|| log_of(server).unwrap_or_default())
-        };
-        wait_for("the cause in the log", Duration::from_secs(5), has_cause)?;
+        wait_for("the cause in the log", Duration::from_secs(5), || {
+            let log = log_of(server)?;
+            ensure!(log.contains(cause), "{log}");
+            Ok(())
+        })?;
     }
     Ok((accepted, log_of(server)?))
 }
@@ -216,8 +214,7 @@ fn as_peer(kind: Kind, case: &Case, files: &Files) -> Result<Outcome> {
             .servers
             .iter()
             .map(log_of)
-            .collect::<Result<String>>()
-            .map_err(|e| e.to_string())?;
+            .collect::<Result<String>>()?;
         let has_ended = ensemble.servers.iter_mut().any(|server| {
             server
                 .process()
@@ -238,7 +235,10 @@ fn as_peer(kind: Kind, case: &Case, files: &Files) -> Result<Outcome> {
         ) {
             Ok((false, logs))
         } else {
-            Err(logs.lines().rev().take(4).collect::<Vec<_>>().join(" | "))
+            bail!(
+                "{}",
+                logs.lines().rev().take(4).collect::<Vec<_>>().join(" | ")
+            )
         }
     })
 }

@@ -196,9 +196,8 @@ fn until_accepted(
     wait_for("room for a write", TIMEOUT, || {
         let result =
             accepted(client, &left, &request).map(|done| left.retain(|n| !done.contains(n)));
-        (result.is_err() || left.is_empty())
-            .then_some(result)
-            .ok_or_else(|| "refused".to_owned())
+        ensure!(result.is_err() || left.is_empty(), "refused");
+        Ok(result)
     })?
 }
 

@@ -148,9 +148,7 @@ fn fill_backlog(lab: &mut Lab, leader: u8) -> Result<()> {
     let value = vec![0; 1_000_000];
     for _ in 0..140 {
         wait_for("a large write", GAP_MAX, || {
-            let written =
-                Client::connect(follower, GAP_MAX).and_then(|mut client| client.set("/", &value));
-            written.map_err(|error| error.to_string())
+            Ok(Client::connect(follower, GAP_MAX)?.set("/", &value)?)
         })?;
     }
     Ok(())

@@ -300,10 +300,7 @@ fn wait_for_answers(shared: &Shared) -> Result<()> {
     let before = count();
     thread::sleep(CALM);
     wait_for("answers after the last fault", ANSWERS_LIMIT, || {
-        if count() > before + 100 {
-            Ok(())
-        } else {
-            Err(format!("{} came", count() - before))
-        }
+        ensure!(count() > before + 100, "{} came", count() - before);
+        Ok(())
     })
 }

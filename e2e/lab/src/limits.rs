@@ -188,10 +188,9 @@ fn apply_pressure(
         .partition(|part| **part == PressureKind::Watches);
     let mut pressure = vec![Pressure::start(&targets, &watchers)?];
     wait_for("the limit of watches", FILL_MAX, || {
-        let all = addresses
+        addresses
             .iter()
-            .try_for_each(|at| check_limits_reached(&watchers, *at));
-        all.map_err(|error| error.to_string())
+            .try_for_each(|at| check_limits_reached(&watchers, *at))
     })?;
     pressure.push(Pressure::start(&targets, &clients)?);
     let half = Duration::from_secs(plan.seconds) / 2;
@@ -256,21 +255,20 @@ fn wait_for_release(
 ) -> Result<()> {
     let waited = wait_for("the end of what clients left", RETURN_MAX, || {
         thread::sleep(Duration::from_millis(200));
-        let after = states(ensemble).map_err(|error| format!("{error:#}"))?;
+        let after = states(ensemble)?;
         let returned = before.iter().zip(&after).all(|(before, after)| {
             after.resident <= before.resident + KEPT_MAX_BYTES
                 && after.descriptors <= before.descriptors + KEPT_MAX_DESCRIPTORS
                 && after.watches <= before.watches
                 && after.sessions <= before.sessions
         });
-        if returned {
-            return Ok(after);
-        }
-        Err(format!(
+        ensure!(
+            returned,
             "{}, before {}",
             ResourceUsage::line(&after),
             ResourceUsage::line(before)
-        ))
+        );
+        Ok(after)
     })?;
     progress.say(format!("after: {}", ResourceUsage::line(&waited)));
     Ok(())

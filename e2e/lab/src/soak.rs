@@ -176,9 +176,10 @@ fn check_data(ensemble: &Ensemble, clients: Clients, agent: &Agent) -> Result<()
     let ledger = clients.kill();
     for server in &ensemble.servers {
         wait_for("the end of all sessions and watches", START_LIMIT, || {
-            let status = admin::status(server.admin_address()).map_err(|e| format!("{e:#}"))?;
+            let status = admin::status(server.admin_address())?;
             let is_idle = status.sessions == 0 && status.watches == 0;
-            is_idle.then_some(()).ok_or_else(|| format!("{status:?}"))
+            ensure!(is_idle, "{status:?}");
+            Ok(())
         })?;
     }
     check::equal_digests(ensemble)?;

@@ -65,7 +65,7 @@ pub fn wait_ready(
         if let Ok(Some(status)) = process.ended() {
             return Ok(Err(anyhow!("{what} ended with {status}")));
         }
-        ask().map(Ok).map_err(|error| format!("{error:#}"))
+        ask().map(Ok)
     });
     answered
         .and_then(|answered| answered)

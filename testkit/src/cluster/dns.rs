@@ -90,8 +90,7 @@ pub fn share_names(satellites: &[Layout]) -> Result<()> {
         let address = SocketAddr::new(layout.addresses().host, READY_PORT);
         wait_for("the name server", RESTART_LIMIT, || {
             let answer = plain_http::send(address, "GET /ready", RESTART_LIMIT);
-            let answer = answer.and_then(plain_http::Response::ok);
-            answer.map_err(|error| format!("{error:#}"))
+            answer.and_then(plain_http::Response::ok)
         })
         .with_context(|| shell::log_tail(&layout.log(COREDNS)))?;
     }

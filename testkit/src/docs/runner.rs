@@ -88,11 +88,9 @@ impl BlockRunner {
             let shown = until
                 .as_ref()
                 .is_some_and(|until| printed().contains(until));
-            match group.0.try_wait() {
-                Ok(status) if shown || status.is_some() => Ok(status),
-                Ok(_) => Err("it is running".to_owned()),
-                Err(error) => Err(error.to_string()),
-            }
+            let status = group.0.try_wait()?;
+            ensure!(shown || status.is_some(), "it is running");
+            Ok(status)
         });
         let ended = ended.with_context(|| format!("{}:\n{text}\n{}", block.at(), printed()))?;
         let printed = printed();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_admin::status::StatusPage;
 use serde::Deserialize;
 
@@ -50,12 +50,14 @@ pub fn transfer_leadership(
     limit: Duration,
 ) -> Result<()> {
     wait_for("the leadership transfer", limit, || {
-        let answer = transfer(leader, Some(id)).map_err(|e| e.to_string())?;
-        let status = status(successor).map_err(|e| e.to_string())?;
-        if status.is_serving_leader() {
-            return Ok(());
-        }
-        Err(format!("server {id} is {}: {answer}", status.role))
+        let answer = transfer(leader, Some(id))?;
+        let status = status(successor)?;
+        ensure!(
+            status.is_serving_leader(),
+            "server {id} is {}: {answer}",
+            status.role
+        );
+        Ok(())
     })
 }
 

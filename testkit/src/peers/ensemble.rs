@@ -188,7 +188,7 @@ impl Ensemble {
     /// Fails if there is no leader within [`START_LIMIT`].
     pub fn leader(&self) -> Result<u8> {
         wait_for("a leader", START_LIMIT, || {
-            self.current_leader().ok_or("none leads".into())
+            self.current_leader().context("none leads")
         })
     }
 

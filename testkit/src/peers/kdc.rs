@@ -85,9 +85,7 @@ impl Kdc {
                 .push(Process::start(clock.set(&mut command), &log)?);
         }
         for address in addresses {
-            wait_for("the KDC", START_LIMIT, || {
-                TcpStream::connect(&address).map_err(|e| e.to_string())
-            })?;
+            wait_for("the KDC", START_LIMIT, || Ok(TcpStream::connect(&address)?))?;
         }
         Ok(kdc)
     }

@@ -141,10 +141,8 @@ impl Process {
     /// Fails if the process still runs after `limit`.
     pub fn wait(&mut self, limit: Duration) -> Result<ExitStatus> {
         let child = &mut self.child;
-        wait_for("the end of a server", limit, || match child.try_wait() {
-            Ok(Some(status)) => Ok(status),
-            Ok(None) => Err("it runs".into()),
-            Err(error) => Err(error.to_string()),
+        wait_for("the end of a server", limit, || {
+            child.try_wait()?.context("it is running")
         })
     }
 

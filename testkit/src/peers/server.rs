@@ -511,7 +511,7 @@ impl Server {
             if let Ok(Some(status)) = process.ended() {
                 return Ok(Err(status));
             }
-            check().map(Ok).map_err(|error| error.to_string())
+            check().map(Ok)
         });
         match waited {
             Ok(Ok(value)) => Ok(value),

@@ -98,7 +98,7 @@ fn published_release_verifies_and_installs_without_a_source_checkout() -> Result
     let log = directory.join("registry.log");
     let _registry = Process::start(registry.command(REGISTRY).arg("serve").arg(&config), &log)?;
     wait_for("the registry", Duration::from_secs(30), || {
-        TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string())
+        Ok(TcpStream::connect(("127.0.0.1", port))?)
     })?;
 
     let user = User::new(directory, port, &progress)?;

@@ -28,7 +28,7 @@ pub(super) mod zone;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::cluster::{self, Node};
 use quorate_testkit::peers::wait_for;
 use serde_json::Value;
@@ -113,19 +113,18 @@ impl<'a> AlertMonitor<'a> {
         let pods: BTreeSet<String> = context.zke.pods()?.iter().map(pod_name).collect();
         let up = format!("up{} == 1", watch.selector());
         wait_for("every pod to be scraped", SEEN_LIMIT, || {
-            let text = |error: anyhow::Error| format!("{error:#}");
-            let seen = watch.prometheus.query(&up).map_err(text)?;
+            let seen = watch.prometheus.query(&up)?;
             let seen: BTreeSet<&str> = seen
                 .iter()
                 .filter_map(|sample| sample.labels.get("pod").map(String::as_str))
                 .collect();
             let leads = watch.prometheus.query("quorate_operator_leading == 1");
             let all = pods.iter().all(|pod| seen.contains(pod.as_str()));
-            if all && !leads.map_err(text)?.is_empty() {
+            if all && !leads?.is_empty() {
                 return Ok(());
             }
             std::thread::sleep(POLL_PAUSE);
-            Err(format!("{seen:?} so far"))
+            bail!("{seen:?} so far")
         })?;
         Ok(watch)
     }
@@ -184,14 +183,13 @@ impl<'a> AlertMonitor<'a> {
         let slack = REACTION_TIME + self.scale.interval(SAMPLING_DELAY);
         let limit = (wait + slack).saturating_sub(from.elapsed());
         wait_for(&what, limit, || {
-            let alerts = self.prometheus.alerts();
-            let alerts = alerts.map_err(|error| format!("{error:#}"))?;
+            let alerts = self.prometheus.alerts()?;
             let found = alerts.iter().any(|a| a.fires() && expected.is(a));
             if found == fires {
                 return Ok(());
             }
             std::thread::sleep(POLL_PAUSE);
-            Err(format!("there are {}", format_alerts(&alerts)))
+            bail!("there are {}", format_alerts(&alerts))
         })?;
         let took = from.elapsed();
         let done = format!("{what}: after {:.0} s", took.as_secs_f32());
@@ -271,10 +269,12 @@ fn kill_server(context: &CheckContext<'_>, name: &str) -> Result<()> {
     let killed = id(&before).context("a pod without a container")?;
     cluster::kill_container(&node(context, &before)?, &killed)?;
     wait_for("the server to run again", READY_LIMIT, || {
-        let now = pod(context, name).map_err(|error| error.to_string())?;
-        (is_ready(&now) && id(&now).as_ref() != Some(&killed))
-            .then_some(())
-            .ok_or("not ready yet".to_owned())
+        let now = pod(context, name)?;
+        ensure!(
+            is_ready(&now) && id(&now).as_ref() != Some(&killed),
+            "not ready yet"
+        );
+        Ok(())
     })
 }
 

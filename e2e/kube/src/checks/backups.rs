@@ -151,8 +151,7 @@ fn wait_started(context: &CheckContext<'_>, pod: &str, containers: &str) -> Resu
         let found = context
             .zke
             .kubectl
-            .get(context.zke.namespace, &["pod", pod]);
-        let found = found.map_err(|error| error.to_string())?;
+            .get(context.zke.namespace, &["pod", pod])?;
         let containers = found.pointer(containers).and_then(Value::as_array);
         let started = |container: &Value| {
             container.pointer("/state/running").is_some()
@@ -160,8 +159,8 @@ fn wait_started(context: &CheckContext<'_>, pod: &str, containers: &str) -> Resu
                 || container.pointer("/lastState/terminated").is_some()
         };
         let all = containers.is_some_and(|all| !all.is_empty() && all.iter().all(started));
-        all.then(Instant::now)
-            .ok_or_else(|| format!("{containers:?}"))
+        ensure!(all, "{containers:?}");
+        Ok(Instant::now())
     })
 }
 
@@ -183,7 +182,7 @@ pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value)
     )?)?;
     let began = Instant::now();
     wait_for("a backup", UPLOADED_LIMIT, || {
-        plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
+        plugin(context, &["backup", zke.name])
     })?;
     let uploaded = began.elapsed();
     let drilled = run_drill(context, zke.name, [written.zxid_applied])?;
@@ -206,16 +205,16 @@ pub(super) fn comes_back(context: &CheckContext<'_>, voters: i32, place: &Value)
         wait_for("the backup column", UPLOADED_LIMIT, || {
             let table = zke
                 .kubectl
-                .run(&["get", "zke", zke.name, "--namespace", zke.namespace]);
-            let table = table.map_err(|error| error.to_string())?;
-            table.contains("UpToDate").then_some(()).ok_or(table)
+                .run(&["get", "zke", zke.name, "--namespace", zke.namespace])?;
+            ensure!(table.contains("UpToDate"), "{table}");
+            Ok(())
         })
     };
     is_backed_up()?;
     zke.kubectl.apply(zke.namespace, &lost)?;
     zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for("a backup without bootstrap", UPLOADED_LIMIT, || {
-        plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
+        plugin(context, &["backup", zke.name])
     })?;
     is_backed_up()?;
     delete(&zke)?;
@@ -289,14 +288,12 @@ pub(super) fn delete(zke: &Zke<'_>) -> Result<()> {
     kubectl.run(&[&words[..], &of_ensemble].concat())?;
     wait_for("everything to go", GONE_LIMIT, || {
         let what = [&["pods,pvc,statefulsets"][..], &of_ensemble].concat();
-        let left = kubectl.get(namespace, &what);
-        let left = left.map_err(|error| error.to_string())?;
+        let left = kubectl.get(namespace, &what)?;
         let left = left
             .pointer("/items")
             .and_then(Value::as_array)
             .map_or(0, Vec::len);
-        (left == 0)
-            .then_some(())
-            .ok_or(format!("{left} objects are left"))
+        ensure!(left == 0, "{left} objects are left");
+        Ok(())
     })
 }

@@ -85,9 +85,10 @@ pub(super) fn named_with_a_remedy(context: &CheckContext<'_>) -> Result<String> 
 /// then, to exclude the operator's wait for a safe moment to restart the pod.
 fn new_pod_exists(context: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
     wait_for("a new pod", REPORTED_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods()?;
         let is_new = !uids(&pods).is_subset(before);
-        is_new.then(Instant::now).ok_or("the same pods".to_owned())
+        ensure!(is_new, "the same pods");
+        Ok(Instant::now())
     })
 }
 
@@ -102,7 +103,7 @@ pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String
         "a voter that serves and is not ready",
         REPORTED_LIMIT,
         || {
-            let object = context.zke.get().map_err(|error| error.to_string())?;
+            let object = context.zke.get()?;
             let members = object.pointer("/status/members").and_then(Value::as_array);
             let mut members = members.into_iter().flatten();
             let serves = members.any(|member| {
@@ -111,7 +112,8 @@ pub(super) fn never_ready_is_healed(context: &CheckContext<'_>) -> Result<String
             });
             let ready = condition(&object, "Ready").and_then(|c| c.get("status"));
             let found = serves && ready == Some(&json!("False"));
-            found.then_some(()).ok_or_else(|| format!("{ready:?}"))
+            ensure!(found, "{ready:?}");
+            Ok(())
         },
     )?;
     patch_set(context, &back)?;
@@ -266,11 +268,11 @@ fn recreate_pod(context: &CheckContext<'_>, victim: &str) -> Result<()> {
         .kubectl
         .delete_pods(context.zke.namespace, &[victim])?;
     wait_for("another pod in its place", REPLACED_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods()?;
         let mut pods = pods.iter().filter(|pod| pod_name(pod) == victim);
         let anew = pods.any(|pod| uid(pod).is_some_and(|uid| !before.contains(uid)));
-        anew.then_some(())
-            .ok_or_else(|| format!("no other {victim}"))
+        ensure!(anew, "no other {victim}");
+        Ok(())
     })
 }
 
@@ -327,7 +329,7 @@ pub(super) fn wait_reported(
 ) -> Result<String> {
     let what = format!("{} to say {}", said.kind, said.reason);
     let message = wait_for(&what, limit, || {
-        let object = zke.get().map_err(|error| error.to_string())?;
+        let object = zke.get()?;
         let found = condition(&object, said.kind);
         let text = |field: &str| {
             let text = found.and_then(|c| c.get(field)).and_then(Value::as_str);
@@ -336,9 +338,8 @@ pub(super) fn wait_reported(
         let (reason, message) = (text("reason"), text("message"));
         let all = said.words.iter().all(|word| message.contains(word));
         let reported = reason == said.reason && all;
-        reported
-            .then(|| message.clone())
-            .ok_or(format!("{reason}: {message}"))
+        ensure!(reported, "{reason}: {message}");
+        Ok(message)
     })?;
     Ok(format!(
         "{} after {}: {message}",

@@ -63,9 +63,10 @@ pub(super) fn ensemble_by_helm(context: &CheckContext<'_>) -> Result<String> {
         command.args(["uninstall", RELEASE, "--namespace", NAMESPACE]);
     })?;
     wait_for("the ensemble to go", GONE_LIMIT, || {
-        let left = zke.pods().map_err(|error| error.to_string())?;
+        let left = zke.pods()?;
         let left: Vec<String> = left.iter().map(pod_name).collect();
-        left.is_empty().then_some(()).ok_or(format!("{left:?}"))
+        ensure!(left.is_empty(), "{left:?}");
+        Ok(())
     })?;
     let volumes = kubectl.get(NAMESPACE, &["persistentvolumeclaims"])?;
     let volumes = volumes.pointer("/items").and_then(Value::as_array);

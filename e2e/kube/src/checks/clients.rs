@@ -88,15 +88,12 @@ pub(super) fn equal_digests_of(pods: &[(String, SocketAddr, SocketAddr)]) -> Res
     let all = wait_for("pods at one zxid", SYNC_LIMIT, || {
         let mut all = Vec::new();
         for (name, _, address) in pods {
-            let status = admin::status(*address).map_err(|e| format!("{name}: {e:#}"))?;
+            let status = admin::status(*address).with_context(|| name.to_string())?;
             all.push((status.zxid_applied, status.digest));
         }
         let first = all.first().map(|(zxid, _)| zxid);
-        if all.iter().all(|(zxid, _)| Some(zxid) == first) {
-            Ok(all)
-        } else {
-            Err(format!("{all:?}"))
-        }
+        ensure!(all.iter().all(|(zxid, _)| Some(zxid) == first), "{all:?}");
+        Ok(all)
     })?;
     // Compare the digests outside the retry loop: a mismatch at the same zxid is a failure even if it is repaired later.
     let (_, digest) = all.first().context("no pods")?;

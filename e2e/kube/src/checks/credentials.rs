@@ -42,10 +42,9 @@ pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<Str
     let began = Instant::now();
     rotate(context.zke.kubectl)?;
     wait_for("another digest in zoo.cfg", NOTICED_LIMIT, || {
-        let digest = setting(context, "quorate.operatorDigest");
-        let digest = digest.map_err(|error| format!("{error:#}"))?;
-        let changed = digest != before;
-        changed.then_some(()).ok_or("the old one".to_owned())
+        let digest = setting(context, "quorate.operatorDigest")?;
+        ensure!(digest != before, "the old one");
+        Ok(())
     })?;
     let wanted = setting(context, "quorate.settings.revision")?;
     let pods = context.zke.pods()?;
@@ -53,10 +52,11 @@ pub(super) fn operators_key_is_rotated(context: &CheckContext<'_>) -> Result<Str
         let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("{} to know the new password", pod_name(pod));
         wait_for(&what, RELOAD_LIMIT, || {
-            let settings = settings_of(address).map_err(|error| format!("{error:#}"))?;
+            let settings = settings_of(address)?;
             let taken = settings.get("revision") == Some(&json!(wanted))
                 && settings.get("pending") == Some(&json!([]));
-            taken.then_some(()).ok_or(settings.to_string())
+            ensure!(taken, "{settings}");
+            Ok(())
         })?;
     }
     let took = began.elapsed();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::{admin, wait_for};
 use serde_json::{Value, json};
 
@@ -73,11 +73,10 @@ pub(super) fn continues_from_one_voter(context: &CheckContext<'_>) -> Result<Str
     let (survivor, lost) = pods.split_last().context("a voter")?;
     lose(&context.zke, lost)?;
     wait_for("the loss to be reported", LOST_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
         let found = condition(&object, "QuorumAvailable").and_then(|c| c.get("reason"));
-        (found == Some(&Value::from("QuorumDataLost")))
-            .then_some(())
-            .ok_or(format!("{found:?}"))
+        ensure!(found == Some(&Value::from("QuorumDataLost")), "{found:?}");
+        Ok(())
     })?;
     let name = context.zke.name;
     let recover = |zxid: &str| {
@@ -137,9 +136,10 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
     let pods = zke.pods()?;
     delete("pod", &pods.iter().map(pod_name).collect::<Vec<_>>())?;
     let stopped = wait_for("all servers to stop", GONE_LIMIT, || {
-        let now = zke.pods().map_err(|error| error.to_string())?;
+        let now = zke.pods()?;
         let left = uids(&now).intersection(&uids(&pods)).count();
-        (left == 0).then_some(()).ok_or(format!("{left} still run"))
+        ensure!(left == 0, "{left} still run");
+        Ok(())
     });
     patch_claims("$deleteFromPrimitiveList/finalizers")?;
     stopped?;
@@ -150,8 +150,8 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
         if kept.is_empty() {
             return Ok(());
         }
-        delete("pod", &kept).map_err(|error| error.to_string())?;
-        Err(format!("{} still have them", kept.join(", ")))
+        delete("pod", &kept)?;
+        bail!("{} still have them", kept.join(", "))
     })
 }
 

@@ -37,12 +37,11 @@ pub(super) fn deleted_ensembles_go(context: &CheckContext<'_>) -> Result<String>
     kubectl.run(&words)?;
     wait_for("everything of the ensemble to go", GONE_LIMIT, || {
         let selector = format!("quorate.dev/ensemble={}", zke.name);
-        let list = kubectl
-            .get(NAMESPACE, &[KINDS, "--selector", &selector])
-            .map_err(|error| error.to_string())?;
+        let list = kubectl.get(NAMESPACE, &[KINDS, "--selector", &selector])?;
         let items = list.pointer("/items").and_then(Value::as_array);
         let left: Vec<String> = items.into_iter().flatten().map(pod_name).collect();
-        left.is_empty().then_some(()).ok_or(format!("{left:?}"))
+        ensure!(left.is_empty(), "{left:?}");
+        Ok(())
     })?;
     let alone = began.elapsed();
     let volumes = kubectl.get(NAMESPACE, &["persistentvolumeclaims"])?;

@@ -162,9 +162,9 @@ fn fill(address: SocketAddr) -> Result<()> {
 pub(super) fn wait_proven(zke: &Zke<'_>, limit: Duration) -> Result<()> {
     wait_for("a proven backup", limit, || {
         thread::sleep(Duration::from_secs(1));
-        let object = zke.get().map_err(|error| error.to_string())?;
+        let object = zke.get()?;
         let proven = object.pointer("/status/backup/provenAt").map(drop);
-        proven.ok_or_else(|| format!("{:?}", object.pointer("/status/backup")))
+        proven.with_context(|| format!("{:?}", object.pointer("/status/backup")))
     })
 }
 

@@ -39,10 +39,10 @@ pub(super) fn run_drill(
         let pods = context
             .zke
             .kubectl
-            .get(context.zke.namespace, &["pods", &selector]);
-        let pods = pods.map_err(|error| error.to_string())?;
+            .get(context.zke.namespace, &["pods", &selector])?;
         let is_gone = pods.pointer("/items/0").is_none();
-        is_gone.then_some(()).ok_or("it still exists".to_owned())
+        ensure!(is_gone, "it still exists");
+        Ok(())
     })?;
     Ok(format!(
         "a drill recovered in {}",

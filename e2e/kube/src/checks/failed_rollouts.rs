@@ -105,12 +105,13 @@ fn run_case(context: &CheckContext<'_>, case: &Case) -> Result<String> {
         "the conditions to say what is wrong",
         REPORTED_LIMIT,
         || {
-            let object = context.zke.get().map_err(|error| error.to_string())?;
+            let object = context.zke.get()?;
             let ready = condition(&object, "Ready");
             let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
             let text = text.unwrap_or_default();
             let reported = text.contains(case.says);
-            reported.then(|| text.to_owned()).ok_or(text.to_owned())
+            ensure!(reported, "{text}");
+            Ok(text.to_owned())
         },
     )?;
     let calm = Instant::now();

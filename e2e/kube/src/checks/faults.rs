@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::{Client, wait_for};
 use serde_json::Value;
 use zk_wire::client::Request;
@@ -72,12 +72,13 @@ pub(super) fn wait_replaced(
     before: &BTreeSet<String>,
 ) -> Result<()> {
     wait_for("other pods in their place", READY_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods()?;
         let anew =
             |pod: &&Value| is_ready(pod) && zke::uid(pod).is_some_and(|uid| !before.contains(uid));
         let anew: Vec<String> = pods.iter().filter(anew).map(zke::pod_name).collect();
         let all = victims.iter().all(|victim| anew.contains(victim));
-        all.then_some(()).ok_or(format!("{anew:?} so far"))
+        ensure!(all, "{anew:?} so far");
+        Ok(())
     })
 }
 

@@ -65,13 +65,12 @@ pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String
         zke.kubectl.apply(zke.namespace, example)?;
         let mut phases: Vec<String> = Vec::new();
         wait_for("the last phase", ENABLED_LIMIT, || {
-            let object = zke.get().map_err(|error| error.to_string())?;
+            let object = zke.get()?;
             let phase = object.pointer("/status/peerTls").and_then(Value::as_str);
             phases.extend(phase.filter(|p| *p != "Disabled").map(str::to_owned));
             phases.dedup();
-            (phase == Some("Require"))
-                .then_some(())
-                .ok_or(format!("{phases:?}"))
+            ensure!(phase == Some("Require"), "{phases:?}");
+            Ok(())
         })?;
         zke.wait_ready(context.progress, ENABLED_LIMIT)?;
         ensure!(phases == ["Accept", "Prefer", "Require"], "{phases:?}");

@@ -66,14 +66,12 @@ fn step(
     let epoch = watch.epoch;
     act().with_context(|| what.to_owned())?;
     wait_for(what, DONE_LIMIT, || {
-        let text = |error: anyhow::Error| format!("{error:#}");
-        let pods = context.zke.pods().map_err(text)?;
-        watch.look(&pods).map_err(text)?;
+        let pods = context.zke.pods()?;
+        watch.look(&pods)?;
         let left = uids(&pods).intersection(&before).count();
         let is_done = pods.len() == voters && pods.iter().all(is_ready) && !(replaces && left > 0);
-        is_done
-            .then_some(())
-            .ok_or(format!("{} pods, {left} of before", pods.len()))
+        ensure!(is_done, "{} pods, {left} of before", pods.len());
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     watch.look(&context.zke.pods()?)?;
@@ -131,20 +129,19 @@ fn lose(context: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     let gone = node_outage::NodeOutage::new(context.layout, &node)?;
     wait_for("a leader elsewhere", LOST_LIMIT * 4, || {
         for (name, address) in &addresses {
-            let status = admin::status(*address).map_err(|error| format!("{name}: {error:#}"))?;
+            let status = admin::status(*address).with_context(|| name.to_string())?;
             if status.role == quorate_admin::Role::Leader && status.serving {
                 return Ok(());
             }
         }
-        Err("none leads".to_owned())
+        bail!("none leads")
     })?;
     let leaderless = began.elapsed();
     wait_for("the conditions to say so", READY_LIMIT, || {
-        let object = context.zke.get().map_err(|error| format!("{error:#}"))?;
+        let object = context.zke.get()?;
         let status = condition(&object, "Ready").and_then(|ready| ready.get("status"));
-        (status == Some(&json!("False")))
-            .then_some(())
-            .ok_or(format!("Ready is {status:?}"))
+        ensure!(status == Some(&json!("False")), "Ready is {status:?}");
+        Ok(())
     })?;
     watch.look(&stay)?;
     let elected = watch.epoch - epoch;

@@ -52,13 +52,12 @@ pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
     let names = wait_for("the request", LIMIT, || {
         let request = zke
             .kubectl
-            .get(zke.namespace, &["certificates.cert-manager.io", REQUEST]);
-        let request = request.map_err(|error| error.to_string())?;
+            .get(zke.namespace, &["certificates.cert-manager.io", REQUEST])?;
         let names = request
             .pointer("/spec/dnsNames")
             .cloned()
             .unwrap_or_default();
-        serde_json::from_value::<Vec<String>>(names).map_err(|error| error.to_string())
+        Ok(serde_json::from_value::<Vec<String>>(names)?)
     })?;
     wait_for_reason(&zke, "Issuing")?;
     ensure!(names.iter().any(|name| name == HOST), "{names:?}");
@@ -71,8 +70,12 @@ pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
     let address = connect::service(zke.kubectl, zke.namespace, &service, SECURE_PORT)?;
     let trusted = client_trusting(&authority.pem)?;
     let mut client = wait_for("the listener", LIMIT, || {
-        let client = Client::connect_tls(address, SESSION, Arc::clone(&trusted), HOST);
-        client.map_err(|error| error.to_string())
+        Ok(Client::connect_tls(
+            address,
+            SESSION,
+            Arc::clone(&trusted),
+            HOST,
+        )?)
     })?;
     client.sync()?;
     client.close()?;
@@ -85,14 +88,13 @@ pub(super) fn issuer_signs(context: &CheckContext<'_>) -> Result<String> {
 
 fn wait_for_reason(zke: &Zke<'_>, wanted: &str) -> Result<()> {
     wait_for(&format!("the reason {wanted}"), LIMIT, || {
-        let object = zke.get().map_err(|error| error.to_string())?;
+        let object = zke.get()?;
         let found = condition(&object, "CertificatesValid")
             .cloned()
             .unwrap_or_default();
         let reason = found.get("reason").and_then(Value::as_str);
-        (reason == Some(wanted))
-            .then_some(())
-            .ok_or_else(|| found.to_string())
+        ensure!(reason == Some(wanted), "{found}");
+        Ok(())
     })
 }
 

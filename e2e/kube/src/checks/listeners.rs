@@ -39,7 +39,7 @@ pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String
     let port = wait_for("the port of the nodes", LIMIT, || {
         let endpoint = endpoint(context, &node)?;
         let port = endpoint.get("plainNodePort").and_then(Value::as_u64);
-        port.ok_or_else(|| endpoint.to_string())
+        port.with_context(|| endpoint.to_string())
     })?;
     read_by_every_node(context, u16::try_from(port)?)?;
     assign_ingress_address(context, &edge)?;
@@ -48,7 +48,7 @@ pub(super) fn listeners_come_and_go(context: &CheckContext<'_>) -> Result<String
         let connect = endpoint.get("plain").and_then(Value::as_str);
         connect
             .map(str::to_owned)
-            .ok_or_else(|| endpoint.to_string())
+            .with_context(|| endpoint.to_string())
     })?;
     ensure!(connect == format!("{LOAD_BALANCER_IP}:2181"), "{connect}");
     context
@@ -71,8 +71,8 @@ fn service(context: &CheckContext<'_>, listener: &str) -> String {
 }
 
 /// Returns the entry for `service` in `status.endpoints`, or null if there is none yet.
-fn endpoint(context: &CheckContext<'_>, service: &str) -> Result<Value, String> {
-    let object = context.zke.get().map_err(|error| error.to_string())?;
+fn endpoint(context: &CheckContext<'_>, service: &str) -> Result<Value> {
+    let object = context.zke.get()?;
     let all = object
         .pointer("/status/endpoints")
         .and_then(Value::as_array);
@@ -87,8 +87,7 @@ fn read_by_every_node(context: &CheckContext<'_>, port: u16) -> Result<()> {
         let node = pod.pointer("/status/hostIP").and_then(Value::as_str);
         let node: IpAddr = node.context("a pod without a node")?.parse()?;
         let mut client = wait_for("a port of a node", LIMIT, || {
-            let client = Client::connect(SocketAddr::new(node, port), SESSION);
-            client.map_err(|error| error.to_string())
+            Ok(Client::connect(SocketAddr::new(node, port), SESSION)?)
         })?;
         client.sync()?;
         client.get("/", false)?;

@@ -42,7 +42,8 @@ impl LockHolder<'_> {
         wait_for("a write of the lock holder", READY_LIMIT, || {
             let is_over =
                 self.writes.load(Ordering::Relaxed) >= wanted || self.thread.is_finished();
-            is_over.then_some(()).ok_or("none".to_owned())
+            ensure!(is_over, "none");
+            Ok(())
         })?;
         ensure!(!self.thread.is_finished(), "the lock holder has stopped");
         Ok(())

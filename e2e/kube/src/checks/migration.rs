@@ -163,9 +163,7 @@ fn migrate(
     } = context.zke;
     wait_for("the old servers", READY_LIMIT, || {
         let serves = |at| Ok(Client::connect(at, SESSION)?.close()?);
-        old_servers(context, origin)
-            .and_then(|servers| servers.into_iter().try_for_each(serves))
-            .map_err(|error| error.to_string())
+        old_servers(context, origin).and_then(|servers| servers.into_iter().try_for_each(serves))
     })?;
     context.progress.say("the old servers serve");
     if scenario == MigrationScenario::SlowPod {
@@ -241,12 +239,9 @@ fn admission_policy_survives_recreation(
         "the endpoints of the old headless Service",
         READY_LIMIT,
         || {
-            let listed = zke
-                .run(&["get", "endpointslices", &selector, output])
-                .map_err(|error| error.to_string())?;
-            (listed.split_whitespace().count() == 3)
-                .then_some(())
-                .ok_or(listed)
+            let listed = zke.run(&["get", "endpointslices", &selector, output])?;
+            ensure!(listed.split_whitespace().count() == 3, "{listed}");
+            Ok(())
         },
     )?;
     owner.recreates()?;
@@ -269,12 +264,10 @@ fn old_servers(context: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketA
 /// Waits until all `servers` have equal trees, and returns the trees. They may differ while client sessions are still ending.
 fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
     wait_for("equal trees", READY_LIMIT, || {
-        let compared = tree::read_all(servers).and_then(|trees| {
-            let mut pairs = trees.iter().zip(trees.iter().skip(1));
-            pairs.try_for_each(|(left, right)| tree::check_equal(left, right))?;
-            Ok(trees)
-        });
-        compared.map_err(|error| format!("{error:#}"))
+        let trees = tree::read_all(servers)?;
+        let mut pairs = trees.iter().zip(trees.iter().skip(1));
+        pairs.try_for_each(|(left, right)| tree::check_equal(left, right))?;
+        Ok(trees)
     })
 }
 
@@ -311,7 +304,7 @@ fn follow(context: &CheckContext<'_>, origin: Origin, authority: Option<&Authori
     }
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let preview = wait_for("a preview without blockers", READY_LIMIT, || {
-        plugin(context, &["migrate", name, "--dry-run"]).map_err(|error| error.to_string())
+        plugin(context, &["migrate", name, "--dry-run"])
     })?;
     for part in [
         &format!("{}-2: server 3", origin.set()),
@@ -434,9 +427,9 @@ fn switch(
     go(&["--back"])?;
     kubernetes_keeps_the_endpoints(context, origin, origin.set())?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
-        let preview = plugin(context, &["migrate", context.zke.name, "--dry-run"]);
-        let preview = preview.map_err(|error| error.to_string())?;
-        preview.contains(", leader, ").then_some(()).ok_or(preview)
+        let preview = plugin(context, &["migrate", context.zke.name, "--dry-run"])?;
+        ensure!(preview.contains(", leader, "), "{preview}");
+        Ok(())
     })?;
     go(&[])
 }
@@ -466,10 +459,11 @@ fn kubernetes_keeps_the_endpoints(
         namespace,
     ];
     wait_for("the endpoints of the old Service", READY_LIMIT, || {
-        let listed = kubectl.run(&words).map_err(|error| error.to_string())?;
+        let listed = kubectl.run(&words)?;
         let pods: Vec<&str> = listed.trim().split_terminator(',').collect();
         let are_those = pods.len() == 3 && pods.iter().all(|pod| pod.starts_with(prefix));
-        are_those.then_some(()).ok_or(listed)
+        ensure!(are_those, "{listed}");
+        Ok(())
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
@@ -28,8 +28,8 @@ pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String
     set(&mut wanted, "/spec/networkPolicy", access)?;
     context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
     let policy = wait_for("the NetworkPolicy", LIMIT, || {
-        let found = policies(context).map_err(|error| error.to_string())?;
-        found.into_iter().next().ok_or_else(|| "none".to_owned())
+        let found = policies(context)?;
+        found.into_iter().next().context("none")
     })?;
     let at = |pointer: &str| policy.pointer(pointer).cloned().unwrap_or_default();
     for (pointer, expected) in [
@@ -65,10 +65,9 @@ pub(super) fn policy_comes_and_goes(context: &CheckContext<'_>) -> Result<String
         .kubectl
         .apply(context.zke.namespace, &manifest())?;
     wait_for("the NetworkPolicy to go", LIMIT, || {
-        let left = policies(context).map_err(|error| error.to_string())?.len();
-        (left == 0)
-            .then_some(())
-            .ok_or_else(|| format!("{left} left"))
+        let left = policies(context)?.len();
+        ensure!(left == 0, "{left} left");
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     ensure!(uids(&context.zke.pods()?) == before, "pods were restarted");

@@ -5,7 +5,7 @@ pub(super) mod advice;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::cluster::{Node, foreign_kubeconfig, node_outage};
 use quorate_testkit::peers::wait_for;
 use quorate_testkit::progress::PollResult;
@@ -103,11 +103,8 @@ pub(super) fn wait_nodes_recovered(context: &CheckContext<'_>) -> Result<()> {
 pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node> {
     let usable: Vec<Node> = context.layout.nodes().into_iter().skip(1).collect();
     wait_for("a leader on the right node", READY_LIMIT, || {
-        let leader = context
-            .zke
-            .leader_pod()
-            .map_err(|error| error.to_string())?;
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let leader = context.zke.leader_pod()?;
+        let pods = context.zke.pods()?;
         let of = |pod: &Value| pod.pointer("/spec/nodeName")?.as_str().map(str::to_owned);
         let leads = pods.iter().find(|pod| pod_name(pod) == leader).and_then(of);
         let node = usable
@@ -117,8 +114,8 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
             return Ok(node.clone());
         }
         // The leader is on the node that the checks run on. Restart its pod to move the leadership elsewhere.
-        replace(context, &leader).map_err(|error| error.to_string())?;
-        Err(format!("{leader} leads"))
+        replace(context, &leader)?;
+        bail!("{leader} leads")
     })
 }
 
@@ -129,7 +126,7 @@ fn lose(context: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
     let gone = node_outage::NodeOutage::new(context.layout, node)?;
     load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     wait_for("the conditions to say so", REPORTED_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
         let status = |kind| {
             let status = condition(&object, kind).and_then(|c| c.get("status"));
             status
@@ -142,9 +139,8 @@ fn lose(context: &CheckContext<'_>, node: &Node, base: &str) -> Result<String> {
             status("QuorumAvailable"),
             status("DisruptionSafe"),
         ];
-        (found == ["False", "True", "False"])
-            .then_some(())
-            .ok_or(format!("{found:?}"))
+        ensure!(found == ["False", "True", "False"], "{found:?}");
+        Ok(())
     })?;
     load.wait_more(WARM_UP_WRITES, WARM_UP_LIMIT)?;
     let gap = load.longest_gap_since(began);

@@ -134,7 +134,7 @@ pub(super) fn scale(context: &CheckContext<'_>, replicas: u8) -> Result<()> {
 fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let pods = wait_for("observers as wanted", GONE_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods()?;
         let observers: Vec<Value> = pods
             .into_iter()
             .filter(|pod| role(pod) == Some("observer"))
@@ -144,9 +144,8 @@ fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Resu
             .map(|node| observers.iter().filter(|pod| on(pod, node)).count())
             .collect();
         let all = observers.len() == counts.iter().sum::<usize>();
-        (all && found == counts)
-            .then_some(observers)
-            .ok_or(format!("{found:?}"))
+        ensure!(all && found == counts, "{found:?}");
+        Ok(observers)
     })?;
     let mut ids = BTreeSet::new();
     for pod in &pods {
@@ -189,12 +188,11 @@ fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
         let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("the zones on the page of {}", pod_name(pod));
         let shown = wait_for(&what, RELOAD_LIMIT, || {
-            let shown = admin::zones(address).map_err(|error| error.to_string())?;
+            let shown = admin::zones(address)?;
             let as_wanted = shown.iter().all(|(id, zone)| wanted.get(id) == Some(zone));
             let whole = shown.len() >= voters;
-            (as_wanted && whole)
-                .then_some(shown.len())
-                .ok_or(format!("{shown:?}, wanted {wanted:?}"))
+            ensure!(as_wanted && whole, "{shown:?}, wanted {wanted:?}");
+            Ok(shown.len())
         })?;
         most = most.max(shown);
     }
@@ -272,7 +270,7 @@ fn emptied(context: &CheckContext<'_>, zone: &str) -> Result<()> {
     let selector = format!("quorate.dev/role=observer,quorate.dev/zone={zone}");
     kubectl.delete_pods(namespace, &["--selector", &selector])?;
     wait_for("the conditions to say so", READY_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
         let reason = |kind| {
             let reason = condition(&object, kind).and_then(|c| c.get("reason"));
             reason
@@ -282,9 +280,8 @@ fn emptied(context: &CheckContext<'_>, zone: &str) -> Result<()> {
         };
         let found = [reason("Ready"), reason("QuorumAvailable")];
         let expected = ["ObserversNotServing", "QuorumHealthy"];
-        (found == expected)
-            .then_some(())
-            .ok_or(format!("{found:?}"))
+        ensure!(found == expected, "{found:?}");
+        Ok(())
     })
 }
 
@@ -295,13 +292,12 @@ fn no_observers(context: &CheckContext<'_>) -> Result<()> {
     let selector = format!("quorate.dev/ensemble={}", context.zke.name);
     wait_for("everything of observers to go", GONE_LIMIT, || {
         let kinds = "statefulsets,services,poddisruptionbudgets,pods";
-        let list = kubectl
-            .get(namespace, &[kinds, "--selector", &selector])
-            .map_err(|error| error.to_string())?;
+        let list = kubectl.get(namespace, &[kinds, "--selector", &selector])?;
         let items = list.pointer("/items").and_then(Value::as_array);
         let names: Vec<String> = items.into_iter().flatten().map(pod_name).collect();
         let left: Vec<&String> = names.iter().filter(|n| n.contains("observer")).collect();
-        left.is_empty().then_some(()).ok_or(format!("{left:?}"))
+        ensure!(left.is_empty(), "{left:?}");
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)
 }

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::wait_for;
 use quorate_testkit::progress::{PollResult, Progress};
 use serde_json::Value;
@@ -95,15 +95,11 @@ pub(super) fn operator_pod_dies(context: &CheckContext<'_>) -> Result<String> {
     let (pod, _) = before.rsplit_once('_').context("no pod's name")?;
     let killed = Instant::now();
     delete_by_force(kubectl, OPERATOR_NAMESPACE, &[pod.to_owned()])?;
-    let after = wait_for(
-        "another operator in the Lease",
-        TAKE_OVER_MAX,
-        || match holder(kubectl) {
-            Ok(now) if now != before => Ok(now),
-            Ok(_) => Err("the dead one is".to_owned()),
-            Err(error) => Err(error.to_string()),
-        },
-    )?;
+    let after = wait_for("another operator in the Lease", TAKE_OVER_MAX, || {
+        let now = holder(kubectl)?;
+        ensure!(now != before, "the killed operator still holds it");
+        Ok(now)
+    })?;
     let took = killed.elapsed();
     context.delete_all("configmaps", &[])?;
     Ok(format!(
@@ -124,8 +120,9 @@ pub(super) fn all_pods_and_operators_die(context: &CheckContext<'_>) -> Result<S
         replace_by_force(context, &servers)
     })?;
     wait_for("another operator in the Lease", TAKE_OVER_MAX, || {
-        let now = holder(kubectl).map_err(|error| error.to_string())?;
-        (now != before).then_some(()).ok_or(now)
+        let now = holder(kubectl)?;
+        ensure!(now != before, "{now}");
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     Ok(format!(

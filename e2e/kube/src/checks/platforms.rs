@@ -1,7 +1,7 @@
 //! Tests clusters that assign user ids, as OpenShift does, and platform-specific additions to pods, claims and
 //! Services.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -97,7 +97,7 @@ fn with_policies<T>(context: &CheckContext<'_>, work: impl FnOnce() -> Result<T>
     let done = wait_for("the policies", READY_LIMIT, || {
         match (probe(json!({})), probe(json!({"runAsUser": 65532}))) {
             (Ok(_), Err(refusal)) if refusal.to_string().contains("out of range") => Ok(()),
-            other => Err(format!("{other:?}")),
+            other => bail!("{other:?}"),
         }
     });
     let done = done.and_then(|()| work());
@@ -184,9 +184,10 @@ pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<St
                 "--namespace",
                 namespace,
             ];
-            let found = kubectl.run(&words).map_err(|error| error.to_string())?;
+            let found = kubectl.run(&words)?;
             // Three claims, the client Service, and the three Services of the connect string.
-            (found.lines().count() == 7).then_some(()).ok_or(found)
+            ensure!(found.lines().count() == 7, "{found}");
+            Ok(())
         })
     });
     delete(&zke)?;

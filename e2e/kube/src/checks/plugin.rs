@@ -97,9 +97,8 @@ fn check_status_shows_outage(context: &CheckContext<'_>, leader: &str) -> Result
         std::slice::from_ref(&away),
     )?;
     wait_for("the plugin to show who is away", AWAY_LIMIT, || {
-        let document = plugin(context, &["status", context.zke.name, "--output", "json"]);
-        let document = document.map_err(|error| format!("{error:#}"))?;
-        let shown: Value = serde_json::from_str(&document).map_err(|error| error.to_string())?;
+        let document = plugin(context, &["status", context.zke.name, "--output", "json"])?;
+        let shown: Value = serde_json::from_str(&document)?;
         let member = |pod: &str| {
             let members = shown.pointer("/ensembles/0/members")?.as_array()?;
             members
@@ -108,9 +107,13 @@ fn check_status_shows_outage(context: &CheckContext<'_>, leader: &str) -> Result
         };
         let role = |pod: &str| member(pod)?.get("role")?.as_str();
         let seen = (role(leader), role(&away));
-        (seen == (Some("leader"), Some("away")))
-            .then_some(())
-            .ok_or(format!("{leader} is {:?} and {away} {:?}", seen.0, seen.1))
+        ensure!(
+            seen == (Some("leader"), Some("away")),
+            "{leader} is {:?} and {away} {:?}",
+            seen.0,
+            seen.1
+        );
+        Ok(())
     })?;
     let drawn = plugin(context, &["status", context.zke.name])?;
     ensure!(
@@ -154,7 +157,6 @@ fn check_loopback_needs_login(context: &CheckContext<'_>, pod: &str) -> Result<(
     {
         let answer = wait_for("the proxy", SESSION, || {
             plain_http::send(([127, 0, 0, 1], port).into(), route, SESSION)
-                .map_err(|e| e.to_string())
         })?;
         ensure!(answer.status == 401, "{route}: {answer}");
     }

@@ -208,11 +208,11 @@ fn run_case(zke: &Zke<'_>, case: &Case) -> Result<String> {
     let began = Instant::now();
     kubectl.apply(NAMESPACE, &changed)?;
     let message = wait_for("Degraded to say what is refused", REPORTED_LIMIT, || {
-        let [status, reason, message] = degraded(zke).map_err(|error| error.to_string())?;
+        let [status, reason, message] = degraded(zke)?;
         let says = case.says.iter().all(|word| message.contains(word));
         let reported = says && status == "True" && reason == case.reason;
-        let found = format!("{status}, {reason}: {message}");
-        reported.then_some(message).ok_or(found)
+        ensure!(reported, "{status}, {reason}: {message}");
+        Ok(message)
     })?;
     let said = began.elapsed();
     ensure!(
@@ -229,10 +229,9 @@ fn run_case(zke: &Zke<'_>, case: &Case) -> Result<String> {
         None => drop(kubectl.apply(NAMESPACE, &ensemble())?),
     }
     wait_for("Degraded to say so no more", GONE_LIMIT, || {
-        let [status, reason, message] = degraded(zke).map_err(|error| error.to_string())?;
-        (status == "False")
-            .then_some(())
-            .ok_or_else(|| format!("{status}, {reason}: {message}"))
+        let [status, reason, message] = degraded(zke)?;
+        ensure!(status == "False", "{status}, {reason}: {message}");
+        Ok(())
     })?;
     Ok(format!(
         "said in {:.1} s, gone in {:.1} s; {message}",

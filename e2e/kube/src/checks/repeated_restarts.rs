@@ -122,7 +122,7 @@ fn restart_once(
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
         std::thread::sleep(LIST_INTERVAL);
-        let pods = pinned.look(context).map_err(|error| error.to_string())?;
+        let pods = pinned.look(context)?;
         let voters = |pod: &&Value| role(pod) == Some("voter");
         let ready = pods
             .iter()
@@ -139,9 +139,8 @@ fn restart_once(
         let now = uids(&pods);
         let left = now.intersection(&before).count();
         let all = now.len() == before.len() && pods.iter().all(is_ready);
-        (left == 0 && all)
-            .then_some(())
-            .ok_or(format!("{left} to go, {away} away"))
+        ensure!(left == 0 && all, "{left} to go, {away} away");
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     pinned.look(context)?;

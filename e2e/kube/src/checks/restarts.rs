@@ -28,7 +28,7 @@ pub(super) fn annotation_restarts_all(context: &CheckContext<'_>) -> Result<Stri
     context.zke.restart()?;
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?;
+        let pods = context.zke.pods()?;
         let away = before.len()
             - pods
                 .iter()
@@ -41,9 +41,8 @@ pub(super) fn annotation_restarts_all(context: &CheckContext<'_>) -> Result<Stri
             .filter_map(uid)
             .filter(|uid| before.contains(*uid))
             .count();
-        (left == 0 && away == 0)
-            .then_some(())
-            .ok_or(format!("{left} to go, {away} away"))
+        ensure!(left == 0 && away == 0, "{left} to go, {away} away");
+        Ok(())
     })?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let took = began.elapsed();

@@ -84,10 +84,9 @@ pub(super) fn scale(context: &CheckContext<'_>, voters: u8, limit: Duration) -> 
         .wait_ready(context.progress, limit)
         .with_context(|| format!("{voters} voters"))?;
     wait_for("pods of former voters to go", GONE_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?.len();
-        (pods == usize::from(voters))
-            .then_some(())
-            .ok_or(format!("{pods} pods"))
+        let pods = context.zke.pods()?.len();
+        ensure!(pods == usize::from(voters), "{pods} pods");
+        Ok(())
     })?;
     let wanted: Vec<i64> = (1..=i64::from(voters)).collect();
     for (name, _, address) in context.pods()? {

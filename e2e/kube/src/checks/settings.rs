@@ -96,8 +96,9 @@ fn wait_all_reply(context: &CheckContext<'_>, word: &str, expected: &str) -> Res
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
         let address = connect::pod(&pod, CLIENT_PORT)?;
         wait_for(&what, RELOAD_LIMIT, || {
-            let answer = ask(address, word).map_err(|error| format!("{error:#}"))?;
-            answer.contains(expected).then_some(()).ok_or(answer)
+            let answer = ask(address, word)?;
+            ensure!(answer.contains(expected), "{answer}");
+            Ok(())
         })?;
     }
     Ok(())
@@ -115,9 +116,8 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
 /// Waits until `Degraded` names the invalid setting and suggests a valid value. Returns its message.
 fn refused(context: &CheckContext<'_>) -> Result<String> {
     wait_for("the refusal to be said", RELOAD_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
-        let degraded = condition(&object, "Degraded").context("no condition");
-        let degraded = degraded.map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
+        let degraded = condition(&object, "Degraded").context("no condition")?;
         let text = |key: &str| {
             degraded
                 .get(key)
@@ -128,6 +128,7 @@ fn refused(context: &CheckContext<'_>) -> Result<String> {
         let words = ["maxClientCnxns", "many", "write for example"];
         let said =
             text("reason") == "SettingsRefused" && words.iter().all(|word| message.contains(word));
-        said.then(|| message.to_owned()).ok_or(message.to_owned())
+        ensure!(said, "{message}");
+        Ok(message.to_owned())
     })
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
 
@@ -50,10 +50,10 @@ pub(super) fn apply_all(
         context.zke.kubectl.apply(context.zke.namespace, &wanted)?;
         after_apply().with_context(|| change.clone())?;
         wait_for("the wish", CONVERGENCE_TIMEOUT, || {
-            let looked = on_poll().and_then(|()| state(context, usize::from(voters) + observers));
-            match looked.map_err(|error| format!("{error:#}"))? {
+            on_poll()?;
+            match state(context, usize::from(voters) + observers)? {
                 Convergence::True => Ok(Ok(())),
-                Convergence::NotYet(why) => Err(why),
+                Convergence::NotYet(why) => bail!("{why}"),
                 Convergence::Wrong(why) => Ok(Err(anyhow!(why))),
             }
         })

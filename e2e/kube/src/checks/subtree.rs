@@ -54,7 +54,7 @@ fn on_an_ensemble(
         zke.kubectl.apply(zke.namespace, &manifest)?;
         zke.wait_ready(context.progress, READY_LIMIT)?;
         wait_for("a backup", UPLOADED_LIMIT, || {
-            plugin(context, &["backup", zke.name]).map_err(|error| error.to_string())
+            plugin(context, &["backup", zke.name])
         })?;
         let said = work(zke.client_address()?);
         delete(&zke)?;

@@ -119,8 +119,12 @@ fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Resul
     let address = |port| connect::service(zke.kubectl, zke.namespace, &service, port);
     let secure = address(SECURE_PORT)?;
     let mut client = wait_for("the Service", CONNECT_LIMIT, || {
-        let client = Client::connect_tls(secure, SESSION, Arc::clone(trusted), &name);
-        client.map_err(|error| error.to_string())
+        Ok(Client::connect_tls(
+            secure,
+            SESSION,
+            Arc::clone(trusted),
+            &name,
+        )?)
     })?;
     client.create("/tls", b"over TLS", flags::PERSISTENT)?;
     client.close()?;
@@ -209,13 +213,13 @@ fn replace(
         std::thread::sleep(POLL_PAUSE);
         for client in held.iter_mut() {
             let read = client.get("/tls", false);
-            read.map_err(|error| format!("a session broke: {error}"))?;
+            read.context("a session broke")?;
         }
-        match common_certificate(zke, trusted) {
-            Ok(shown) if shown != before => Ok(()),
-            Ok(_) => Err("they show the old one".to_owned()),
-            Err(error) => Err(format!("{error:#}")),
-        }
+        ensure!(
+            common_certificate(zke, trusted)? != before,
+            "they show the old one"
+        );
+        Ok(())
     })?;
     let took = began.elapsed();
     for client in held.iter_mut() {

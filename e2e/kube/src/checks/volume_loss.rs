@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::{admin, wait_for};
 
 use super::clients::equal_digests;
@@ -83,11 +83,13 @@ pub(super) fn lose_volume(
     wait_for("another volume and another pod", REPLACED_LIMIT, || {
         let found = [uid(context, "pvc", &claim), uid(context, "pod", pod)].map(Result::ok);
         let [Some(new_claim), Some(new_pod)] = &found else {
-            return Err(format!("{found:?}"));
+            bail!("{found:?}");
         };
-        (*new_claim != before[0] && *new_pod != before[1])
-            .then_some(())
-            .ok_or("the old ones are there".to_owned())
+        ensure!(
+            *new_claim != before[0] && *new_pod != before[1],
+            "the old ones are there"
+        );
+        Ok(())
     })?;
     // The ensemble's status may still describe the deleted pod.
     wait_replaced(context, &[pod.to_owned()], &before.into())?;

@@ -154,7 +154,7 @@ fn apply(context: &CheckContext<'_>, size: &str) -> Result<()> {
 /// Waits until `Degraded` reports `VolumesCannotGrow`, and checks that the operator has not resized any claim.
 fn refused(context: &CheckContext<'_>) -> Result<()> {
     let message = wait_for("a refusal", REFUSED_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
         let degraded = condition(&object, "Degraded").cloned().unwrap_or_default();
         let text = |field: &str| {
             degraded
@@ -162,9 +162,8 @@ fn refused(context: &CheckContext<'_>) -> Result<()> {
                 .and_then(Value::as_str)
                 .unwrap_or_default()
         };
-        (text("reason") == "VolumesCannotGrow")
-            .then(|| text("message").to_owned())
-            .ok_or_else(|| degraded.to_string())
+        ensure!(text("reason") == "VolumesCannotGrow", "{degraded}");
+        Ok(text("message").to_owned())
     })?;
     ensure!(
         message.contains(CLASS) && message.contains("allowVolumeExpansion"),
@@ -180,13 +179,12 @@ fn refused(context: &CheckContext<'_>) -> Result<()> {
 fn grown(context: &CheckContext<'_>) -> Result<usize> {
     let mut most = 0;
     wait_for("three larger volumes", GROWN_LIMIT, || {
-        let claims = claims(context).map_err(|error| error.to_string())?;
+        let claims = claims(context)?;
         let on_the_way = claims.values().filter(|(asked, has)| asked != has).count();
         most = most.max(on_the_way);
         let done = claims.values().filter(|(_, has)| has == "2Gi").count();
-        (done == 3)
-            .then_some(())
-            .ok_or_else(|| format!("{claims:?}"))
+        ensure!(done == 3, "{claims:?}");
+        Ok(())
     })?;
     Ok(most)
 }

@@ -66,8 +66,9 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
     wait_voters(context, &[1, 2, 3])?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_for("the other pod to go", READY_LIMIT, || {
-        let pods = context.zke.pods().map_err(|error| error.to_string())?.len();
-        (pods == 3).then_some(()).ok_or(format!("{pods} pods"))
+        let pods = context.zke.pods()?.len();
+        ensure!(pods == 3, "{pods} pods");
+        Ok(())
     })?;
     let returned = back.elapsed();
     load.wait_more(WARM_UP_WRITES, Duration::from_secs(20))?;
@@ -90,11 +91,10 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
 /// Waits until `status.membership.voters` equals the server ids in `wanted`.
 fn wait_voters(context: &CheckContext<'_>, wanted: &[u64]) -> Result<()> {
     wait_for("the members to change", REPLACED_LIMIT, || {
-        let object = context.zke.get().map_err(|error| error.to_string())?;
+        let object = context.zke.get()?;
         let found = object.pointer("/status/membership/voters").cloned();
-        (found == Some(json!(wanted)))
-            .then_some(())
-            .ok_or(format!("{found:?}"))
+        ensure!(found == Some(json!(wanted)), "{found:?}");
+        Ok(())
     })
 }
 

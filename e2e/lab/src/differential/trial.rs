@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use jiff::Timestamp;
 use quorate_testkit::client_program::now_ms;
 use quorate_testkit::peers::client::create_op;
@@ -208,7 +208,7 @@ fn check_servers(
                 let counted = injector
                     .advance(lab, FOREVER)
                     .and_then(|()| lost_writes(address, workload));
-                counted.map_err(|error| format!("{address}: {error:#}"))
+                counted.context(address)
             },
         );
         match counted {

@@ -109,10 +109,7 @@ fn start(fixture: &mut CorruptionFixture, file: &Path) -> Result<Outcome> {
         if let Ok(Some(status)) = process.ended() {
             return Ok(Some(status));
         }
-        match four_letter::mode(address) {
-            Ok(_) => Ok(None),
-            Err(error) => Err(format!("{error:#}")),
-        }
+        four_letter::mode(address).map(|_| None)
     })
     .with_context(|| said(fixture))?;
     let outcome = match ended {

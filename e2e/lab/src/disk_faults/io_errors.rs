@@ -5,7 +5,7 @@
 use std::fs;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::disk::faulty::{BadDisk, Call, Failure, Fault};
 use quorate_testkit::load::Load;
 use quorate_testkit::peers::ensemble::START_LIMIT;
@@ -184,7 +184,7 @@ impl Scenario {
         }
         let disk = &self.disk;
         wait_for("a call that fails", LIMIT, || match disk.hits() {
-            0 => Err("none did".into()),
+            0 => bail!("none did"),
             _ => Ok(()),
         })?;
         if trigger != Trigger::Reconfiguration {
@@ -218,7 +218,7 @@ impl Scenario {
             let line = said.lines().find(|line| {
                 line.contains(&directory) && line.contains(fault.name) && line.contains("os error")
             });
-            line.map(str::to_owned).ok_or("nothing".into())
+            line.map(str::to_owned).context("nothing")
         })?;
         ensure!(names_remedy(&said), "it names no remedy: {said}");
         Ok(())

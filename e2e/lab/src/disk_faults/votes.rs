@@ -133,7 +133,7 @@ fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result
             "a log with several records",
             START_LIMIT,
             || match needs_newest_log(directory) {
-                Ok(false) => Err("it is short, or a snapshot covers it".to_owned()),
+                Ok(false) => bail!("it is short, or a snapshot covers it"),
                 needs => Ok(needs),
             },
         )??;

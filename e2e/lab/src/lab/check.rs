@@ -49,17 +49,14 @@ pub fn equal_digests(ensemble: &Ensemble) -> Result<()> {
     wait_for("equal digests", START_LIMIT, || {
         let mut seen = Vec::new();
         for server in ours() {
-            seen.push(admin::status(server.admin_address()).map_err(|error| format!("{error:#}"))?);
+            seen.push(admin::status(server.admin_address())?);
         }
         let at_one_zxid = seen.windows(2).all(|pair| match pair {
             [a, b] => a.zxid_applied == b.zxid_applied,
             _ => true,
         });
-        if at_one_zxid {
-            Ok(seen)
-        } else {
-            Err(format!("not at one zxid: {seen:?}"))
-        }
+        ensure!(at_one_zxid, "not at one zxid: {seen:?}");
+        Ok(seen)
     })
     .and_then(|seen| {
         let first = seen.first().map(|status| status.digest.clone());

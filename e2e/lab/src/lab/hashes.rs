@@ -22,7 +22,7 @@ const LAST_WRITES: u32 = 300;
 pub fn check_equal(ensemble: &Ensemble) -> Result<usize> {
     let from = make_final_writes(ensemble)?;
     wait_for("digests of all members", START_LIMIT, || {
-        compare_hashes(ensemble, from).map_err(|error| format!("{error:#}"))
+        compare_hashes(ensemble, from)
     })?
 }
 

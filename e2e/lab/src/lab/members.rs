@@ -216,19 +216,11 @@ pub(crate) fn settled(ensemble: &mut Ensemble, after: &Members) -> Result<i64> {
         };
         let address = ensemble.server(*id)?.client_address();
         let config = wait_for("its role and members", SETTLE, || {
-            let mode = four_letter::mode(address).map_err(|error| format!("{error:#}"))?;
-            if !roles.contains(&mode.as_str()) {
-                return Err(format!("it is {mode}"));
-            }
-            let config = Client::connect(address, LIMIT)
-                .map_err(anyhow::Error::from)
-                .and_then(|mut client| Config::read(&mut client))
-                .map_err(|error| format!("{error:#}"))?;
-            if config.members == *after {
-                Ok(config)
-            } else {
-                Err(format!("it knows {config:?}"))
-            }
+            let mode = four_letter::mode(address)?;
+            ensure!(roles.contains(&mode.as_str()), "it is {mode}");
+            let config = Config::read(&mut Client::connect(address, LIMIT)?)?;
+            ensure!(config.members == *after, "it knows {config:?}");
+            Ok(config)
         })
         .with_context(|| format!("server {id}"))?;
         let common = *version.get_or_insert(config.version);

@@ -86,11 +86,7 @@ impl LimitedEnsemble {
         self.check(progress, "fragmentation")?;
 
         let mut client = Client::connect(self.leader()?, TIMEOUT)?;
-        let mut grow = || {
-            client
-                .create("/more-", &vec![0; 1_000_000], SEQUENTIAL)
-                .map_err(|e| e.to_string())
-        };
+        let mut grow = || client.create("/more-", &vec![0; 1_000_000], SEQUENTIAL);
         ensure!(
             (0..memory >> 22).any(|_| grow().is_err()),
             "the new leader has no limit"
@@ -98,7 +94,7 @@ impl LimitedEnsemble {
         self.groups
             .iter()
             .try_for_each(|group| group.limit_memory(2 * memory))?;
-        wait_for("a write under the raised limit", TIMEOUT, grow)?;
+        wait_for("a write under the raised limit", TIMEOUT, || Ok(grow()?))?;
         fill.delete(self.leader()?)
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::ensemble::START_LIMIT;
@@ -166,7 +166,7 @@ fn wait_until(lab: &mut Lab, kind: Kind, is_settled: impl Fn(&[State]) -> bool) 
             return Ok(());
         }
         std::thread::sleep(POLL_INTERVAL);
-        Err(format!("the started servers are {states:?}"))
+        bail!("the started servers are {states:?}")
     })
 }
 

@@ -111,7 +111,7 @@ impl Schedule<'_> {
         self.lab.partition(ids)?;
         self.expect_writes("while the network is partitioned")?;
         wait_for("the detection of the partition", START_LIMIT, || {
-            check_detected(&self.lab.ensemble, ids).map_err(|error| format!("{error:#}"))
+            check_detected(&self.lab.ensemble, ids)
         })?;
         self.expect_writes("while the network is partitioned")?;
         self.lab.network()?.heal()?;

@@ -89,10 +89,9 @@ fn set_acl(acl: Vec<Acl>) -> Request {
 
 fn wait_until_empty(client: &mut Client) -> Result<()> {
     wait_for("the end of the ephemerals", Duration::from_secs(60), || {
-        let (_, stat) = client.get(ROOT, false).map_err(|e| e.to_string())?;
-        (stat.num_children == 0)
-            .then_some(())
-            .ok_or(format!("{} are left", stat.num_children))
+        let (_, stat) = client.get(ROOT, false)?;
+        ensure!(stat.num_children == 0, "{} are left", stat.num_children);
+        Ok(())
     })
 }
 

@@ -96,8 +96,7 @@ impl Machines {
                 if has_exited(server) {
                     return Ok(());
                 }
-                let answer = four_letter::ask(server.client_address(), "srvr");
-                answer.map(drop).map_err(|error| error.to_string())
+                four_letter::ask(server.client_address(), "srvr").map(drop)
             })?;
         }
         Ok(())
@@ -200,7 +199,7 @@ impl Machines {
     pub(super) fn connect(&mut self, machine: u8) -> Result<Client> {
         let address = self.server(machine)?.client_address();
         wait_for("a session", ELECTION_LIMIT, || {
-            Client::connect(address, CLIENT_LIMIT).map_err(|error| error.to_string())
+            Ok(Client::connect(address, CLIENT_LIMIT)?)
         })
     }
 

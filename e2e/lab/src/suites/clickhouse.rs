@@ -75,7 +75,7 @@ impl Tables for ClickHouse {
     fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
         let read = |replica: &Replica| {
             wait_for("a replica with a session", SESSION_LIMIT, || {
-                numbers(replica, table).map_err(|error| format!("{error:#}"))
+                numbers(replica, table)
             })
         };
         self.replicas.iter().map(read).collect()

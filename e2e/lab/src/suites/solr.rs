@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_testkit::applications::jars;
 use quorate_testkit::applications::solr::Node;
 use quorate_testkit::peers::wait_for;
@@ -83,10 +83,11 @@ impl Solr {
         let [node, _] = &self.nodes;
         let path = format!("admin/collections?action=CLUSTERSTATUS&collection={collection}");
         wait_for("active replicas", ACTIVE_LIMIT, || {
-            let status = node.get(&path).map_err(|error| format!("{error:#}"))?;
+            let status = node.get(&path)?;
             let active = active_replicas(&status, collection);
             let all = active == Some(self.nodes.len());
-            all.then_some(()).ok_or_else(|| status.to_string())
+            ensure!(all, "{status}");
+            Ok(())
         })
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 
 use super::reply::Normalizer;
@@ -142,15 +142,11 @@ impl Pair {
                 server.kill()?;
             }
         }
-        wait_for(
-            "a server that serves reads alone",
-            CUT_LIMIT,
-            || match four_letter::ask(kept, "isro") {
-                Ok(answer) if answer == "ro" => Ok(()),
-                Ok(answer) => Err(format!("isro says {answer}")),
-                Err(error) => Err(error.to_string()),
-            },
-        )?;
+        wait_for("a server that serves reads alone", CUT_LIMIT, || {
+            let answer = four_letter::ask(kept, "isro")?;
+            ensure!(answer == "ro", "isro says {answer}");
+            Ok(())
+        })?;
         let side = self.sides.get_mut(index).context("two sides")?;
         side.relocate(
             [

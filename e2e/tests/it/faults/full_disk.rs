@@ -44,8 +44,8 @@ impl SmallDisk {
     /// Waits for the oldest log. Its name varies, because a server that joins late starts from a snapshot.
     fn first_log(&self) -> Result<PathBuf> {
         wait_for("a log", LIMIT, || {
-            let logs = numbered(&self.0.join("version-2"), "log.").map_err(|e| e.to_string())?;
-            logs.into_iter().next().ok_or("none exists".to_owned())
+            let logs = numbered(&self.0.join("version-2"), "log.")?;
+            logs.into_iter().next().context("none exists")
         })
     }
 
@@ -196,9 +196,7 @@ fn set_data_at_disk_limit_with_purging_off_is_rejected_until_volume_grows() -> R
     servers.replace_servers()?;
     servers.disks.iter().try_for_each(SmallDisk::enlarge)?;
     let mut client = Client::connect(servers.address()?, LIMIT)?;
-    wait_for("a rewrite", LIMIT, || {
-        client.set("/a", &value).map_err(|e| e.to_string())
-    })?;
+    wait_for("a rewrite", LIMIT, || Ok(client.set("/a", &value)?))?;
     servers.check("larger volumes")
 }
 
@@ -212,9 +210,8 @@ fn server_with_full_disk_logs_needed_bytes_and_resumes_when_volume_grows() -> Re
     let log = servers.ensemble.server(1)?.log_path();
     wait_for("the message", LIMIT, || {
         let said = fs::read_to_string(&log).unwrap_or_default();
-        said.contains("more bytes, and this server waits")
-            .then_some(())
-            .ok_or(said)
+        ensure!(said.contains("more bytes, and this server waits"), "{said}");
+        Ok(())
     })?;
     servers.disks.iter().try_for_each(SmallDisk::enlarge)?;
     ensure!(matches!(writer.join(), Ok(true)), "a write failed");

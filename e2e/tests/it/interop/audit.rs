@@ -128,12 +128,11 @@ fn lines(kind: Kind) -> Result<Vec<String>> {
     client.get("/a", false)?;
     client.close()?;
     let log = server.log_path();
-    let all = || fs::read_to_string(&log).map_err(|e| e.to_string());
+    let all = || fs::read_to_string(&log);
     wait_for("the end of the ephemerals", LIMIT, || {
         let reported = all()?.matches(EPHEMERAL_GONE).count();
-        (reported == 2)
-            .then_some(())
-            .ok_or(format!("{reported} are reported"))
+        ensure!(reported == 2, "{reported} are reported");
+        Ok(())
     })?;
     server.terminate()?;
     let text = fs::read_to_string(&log)?;

@@ -55,9 +55,9 @@ fn wait_for_writes_flag(ensemble: &Ensemble, announced: bool) -> Result<()> {
     let wanted = format!("remove_recursive\t{}\n", u8::from(announced));
     for server in ensemble.servers.iter().filter(|s| s.kind == Kind::Quorate) {
         wait_for("the feature flags", LIMIT, || {
-            let flags = four_letter::ask(server.client_address(), "ftfl");
-            let flags = flags.map_err(|error| format!("{error:#}"))?;
-            flags.contains(&wanted).then_some(()).ok_or(flags)
+            let flags = four_letter::ask(server.client_address(), "ftfl")?;
+            ensure!(flags.contains(&wanted), "{flags}");
+            Ok(())
         })?;
     }
     Ok(())

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::ensemble::START_LIMIT;
 use quorate_testkit::peers::{Client, Process, four_letter, ports, quorate, wait_for};
@@ -103,8 +103,8 @@ impl Pod {
     fn wait_mode(&self, modes: &[&str]) -> Result<String> {
         let waited = wait_for("a mode", START_LIMIT, || match self.mode() {
             Ok(mode) if modes.contains(&mode.as_str()) => Ok(mode),
-            Ok(mode) => Err(format!("server {} is {mode}", self.id)),
-            Err(e) => Err(format!("server {}: {e}", self.id)),
+            Ok(mode) => bail!("server {} is {mode}", self.id),
+            Err(e) => bail!("server {}: {e}", self.id),
         });
         waited.with_context(|| {
             let process = self.process.as_ref();
@@ -135,10 +135,10 @@ impl Pod {
     }
 
     fn wait_status(&self, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
-        wait_for(what, START_LIMIT, || match self.status() {
-            Ok(status) if is(&status) => Ok(status),
-            Ok(status) => Err(status.to_string()),
-            Err(e) => Err(e.to_string()),
+        wait_for(what, START_LIMIT, || {
+            let status = self.status()?;
+            ensure!(is(&status), "{status}");
+            Ok(status)
         })
     }
 
@@ -221,7 +221,7 @@ impl PodFixture {
         for id in ids {
             wait_for("the end of the lead", START_LIMIT, || {
                 let mode = self.pod(*id).and_then(|pod| pod.mode());
-                mode.map_or(Ok(()), Err)
+                mode.map_or(Ok(()), |mode| bail!("it is {mode}"))
             })?;
         }
         Ok(())
@@ -437,7 +437,7 @@ fn removed_majority_restarted_on_old_data_cannot_form_quorum() -> Result<()> {
     for id in [2, 3] {
         wait_for("the end of the lead", START_LIMIT, || {
             let mode = fixture.pod(id).and_then(|pod| pod.mode());
-            mode.map_or(Ok(()), Err)
+            mode.map_or(Ok(()), |mode| bail!("it is {mode}"))
         })?;
     }
     fixture.watch_idle(&[2, 3], WATCHED)

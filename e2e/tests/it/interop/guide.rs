@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::{Kind, Process, apache, ports, quorate, wait_for};
 use zk_wire::properties;
 
@@ -75,10 +75,9 @@ fn start(
 
 /// Waits until the server serves, is in leader election, or has exited.
 fn outcome(process: &mut Process, probe: &ServerProbe) -> Result<Outcome> {
-    let outcome = wait_for("a server", STARTUP_LIMIT, || match process.ended() {
-        Ok(Some(status)) => Ok(Outcome::Ends(status.code())),
-        Ok(None) => probe.startup_outcome(),
-        Err(e) => Err(e.to_string()),
+    let outcome = wait_for("a server", STARTUP_LIMIT, || match process.ended()? {
+        Some(status) => Ok(Outcome::Ends(status.code())),
+        None => probe.startup_outcome(),
     });
     outcome.with_context(|| process.log_tail())
 }
@@ -96,8 +95,8 @@ fn check(kind: Kind, example: &ConfigExample, shared: &SharedFixtures) -> Result
     for (ask, part) in example.answers {
         wait_for("an answer", ANSWER_LIMIT, || match probe.answer(*ask) {
             Ok(answer) if answer.contains(part) => Ok(()),
-            Ok(answer) => Err(format!("{ask:?} has no {part:?}: {answer}")),
-            Err(e) => Err(format!("{ask:?}: {e:#}")),
+            Ok(answer) => bail!("{ask:?} has no {part:?}: {answer}"),
+            Err(e) => bail!("{ask:?}: {e:#}"),
         })
         .with_context(|| said.clone())?;
     }

@@ -93,9 +93,9 @@ impl Setup {
     fn logged(&mut self, part: &str) -> Result<()> {
         let log = self.ensemble.server(1)?.log_path();
         wait_for("a line of the log", NOTICE_LIMIT, || {
-            let text = fs::read_to_string(&log).map_err(|e| e.to_string())?;
-            let found = text.contains(part).then_some(());
-            found.ok_or_else(|| format!("no {part:?} in\n{text}"))
+            let text = fs::read_to_string(&log)?;
+            ensure!(text.contains(part), "no {part:?} in\n{text}");
+            Ok(())
         })
     }
 }

@@ -180,16 +180,14 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
     client.close()?;
     // Poll, because Quorate updates its quota metrics only once a second.
     wait_for("the quotas", LIMIT, || {
-        let answer = four_letter::ask(address, "mntr").map_err(|e| e.to_string())?;
+        let answer = four_letter::ask(address, "mntr")?;
         let lines = answer.lines().filter_map(|line| line.split_once('\t'));
         let of_sets = lines.filter(|(key, _)| key.ends_with("_per_namespace"));
         let of_sets = of_sets.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let found: BTreeMap<String, String> = of_sets.collect();
         let used = found.get("zk_limited_quota_count_usage_per_namespace");
-        match used.is_some_and(|used| used == "2") {
-            true => Ok(found),
-            false => Err(format!("{found:?}")),
-        }
+        ensure!(used.is_some_and(|used| used == "2"), "{found:?}");
+        Ok(found)
     })
 }
 
@@ -252,26 +250,27 @@ fn leader_reports_replication_lag_of_apache_learners() -> Result<()> {
     let (client, admin) = (leader.client_address(), leader.admin_address());
     write_some(client, "/here")?;
     for id in [1, 2, OBSERVER] {
-        wait_for("a level learner", LIMIT, || {
-            let lag = lag_of(admin, id).map_err(|e| e.to_string())?;
-            let is_in_sync = lag == [1.0, 0.0, 0.0];
-            is_in_sync.then_some(()).ok_or(format!("{id}: {lag:?}"))
+        wait_for("a learner in sync", LIMIT, || {
+            let lag = lag_of(admin, id)?;
+            ensure!(lag == [1.0, 0.0, 0.0], "{id}: {lag:?}");
+            Ok(())
         })?;
     }
     ensemble.server(OBSERVER)?.process()?.pause()?;
     write_some(client, "/while-it-stands")?;
     let grown = wait_for("a lag that grows", LIMIT, || {
-        let lag = lag_of(admin, OBSERVER).map_err(|e| e.to_string())?;
+        let lag = lag_of(admin, OBSERVER)?;
         let [_, txns, seconds] = lag;
         let is_behind = txns >= 100.0 && seconds >= 1.0;
-        is_behind.then_some(()).ok_or(format!("{lag:?}"))
+        ensure!(is_behind, "{lag:?}");
+        Ok(())
     });
     ensemble.server(OBSERVER)?.process()?.go_on()?;
     grown?;
-    wait_for("a level learner again", LIMIT, || {
-        let lag = lag_of(admin, OBSERVER).map_err(|e| e.to_string())?;
-        let is_in_sync = lag == [1.0, 0.0, 0.0];
-        is_in_sync.then_some(()).ok_or(format!("{lag:?}"))
+    wait_for("a learner in sync again", LIMIT, || {
+        let lag = lag_of(admin, OBSERVER)?;
+        ensure!(lag == [1.0, 0.0, 0.0], "{lag:?}");
+        Ok(())
     })?;
     Ok(())
 }

@@ -36,16 +36,18 @@ fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
 /// Repeats a migration request until the response contains `part`, because the server may briefly have no leader.
 fn ask(server: &Server, query: &str, part: &str) -> Result<()> {
     wait_for(query, START_LIMIT, || {
-        let answer = admin::migrate(server.admin_address(), query).map_err(|e| e.to_string())?;
-        answer.contains(part).then_some(()).ok_or(answer)
+        let answer = admin::migrate(server.admin_address(), query)?;
+        ensure!(answer.contains(part), "{answer}");
+        Ok(())
     })
 }
 
 fn wait_as(server: &Server, id: i64) -> Result<()> {
     wait_for("a server with this id", START_LIMIT, || {
-        let status = admin::status(server.admin_address()).map_err(|e| e.to_string())?;
+        let status = admin::status(server.admin_address())?;
         let serves = status.serving && status.server_id == id;
-        serves.then_some(()).ok_or(format!("{status:?}"))
+        ensure!(serves, "{status:?}");
+        Ok(())
     })
 }
 

@@ -21,7 +21,8 @@ fn wait_learners(ensemble: &mut Ensemble, followers: u32, observers: &[u32]) -> 
         let has = |name: &str, n: u32| mntr.lines().any(|l| l.trim() == format!("{name}\t{n}"));
         let is_ready = has("zk_synced_followers", followers)
             && observers.iter().any(|n| has("zk_synced_observers", *n));
-        is_ready.then_some(()).ok_or(mntr)
+        ensure!(is_ready, "{mntr}");
+        Ok(())
     })?;
     Ok(leader)
 }
@@ -32,8 +33,7 @@ fn write_again(address: SocketAddr, root: &str) -> Result<()> {
     let mut attempt = 0;
     wait_for("writes through an observer", START_LIMIT, || {
         attempt += 1;
-        let written = write_some(address, &format!("{root}.{attempt}"));
-        written.map_err(|error| error.to_string())
+        write_some(address, &format!("{root}.{attempt}"))
     })
 }
 

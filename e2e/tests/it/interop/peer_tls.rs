@@ -81,10 +81,9 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
     keys.renew("renewed")?;
     let log = ensemble.server(2)?.log_path();
     wait_for("renewed certificates", NOTICE_LIMIT, || {
-        let text = fs::read_to_string(&log).map_err(|error| error.to_string())?;
-        text.contains("certificates renewed")
-            .then_some(())
-            .ok_or("not in the log".into())
+        let text = fs::read_to_string(&log)?;
+        ensure!(text.contains("certificates renewed"), "not in the log");
+        Ok(())
     })?;
     cycle_leaders(&mut ensemble, "renewed")
 }

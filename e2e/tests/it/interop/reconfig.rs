@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_lab::reconfig as matrix;
 use quorate_testkit::peers::{
     Client, Ensemble, Kind, Server, Settings, four_letter, programs, wait_for,
@@ -78,8 +78,8 @@ fn wait_modes(ensemble: &mut Ensemble, wanted: &[(u8, &[&str])]) -> Result<()> {
         let address = ensemble.server(*id)?.client_address();
         wait_for("a mode", SETTLE, || match four_letter::mode(address) {
             Ok(mode) if modes.contains(&mode.as_str()) => Ok(()),
-            Ok(mode) => Err(format!("server {id} is {mode}")),
-            Err(e) => Err(format!("server {id}: {e}")),
+            Ok(mode) => bail!("server {id} is {mode}"),
+            Err(e) => bail!("server {id}: {e}"),
         })?;
     }
     Ok(())

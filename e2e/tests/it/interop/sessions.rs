@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use quorate_testkit::peers::client::flags::{EPHEMERAL, EPHEMERAL_SEQUENTIAL, PERSISTENT};
 use quorate_testkit::peers::ensemble::START_LIMIT;
 use quorate_testkit::peers::{Client, Ensemble, Failure, Kind, Settings, four_letter, wait_for};
@@ -265,7 +265,7 @@ fn wait_read_only(address: SocketAddr, wanted: &str) -> Result<()> {
         START_LIMIT,
         || match four_letter::ask(address, "isro") {
             Ok(reported) if reported == wanted => Ok(()),
-            other => Err(format!("{other:?}")),
+            other => bail!("{other:?}"),
         },
     )
 }

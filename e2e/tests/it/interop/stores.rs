@@ -131,10 +131,8 @@ fn apache_and_quorate_form_tls_ensemble_with_java_key_stores() -> Result<()> {
     wait_for("renewed certificates", NOTICE_LIMIT, || {
         let renewed = "certificates renewed; this server uses \"CN=renewed";
         let says = |log: &PathBuf| fs::read_to_string(log).is_ok_and(|text| text.contains(renewed));
-        logs.iter()
-            .any(says)
-            .then_some(())
-            .ok_or("not in the logs".into())
+        ensure!(logs.iter().any(says), "not in the logs");
+        Ok(())
     })?;
     let tree = equal_trees(&ensemble)?;
     ensure!(!tree.is_empty(), "nothing was written");

@@ -75,13 +75,10 @@ impl Setup {
     fn logged(&mut self, part: &str, times: usize) -> Result<()> {
         let log = self.ensemble.server(1)?.log_path();
         wait_for("a line of the log", NOTICE_LIMIT, || {
-            let text = fs::read_to_string(&log).map_err(|e| e.to_string())?;
+            let text = fs::read_to_string(&log)?;
             let found = text.lines().filter(|line| line.contains(part)).count();
-            if found >= times {
-                Ok(())
-            } else {
-                Err(format!("no {part:?} in\n{text}"))
-            }
+            ensure!(found >= times, "no {part:?} in\n{text}");
+            Ok(())
         })
     }
 }

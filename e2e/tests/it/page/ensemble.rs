@@ -57,11 +57,13 @@ fn transfer_leadership(ensemble: &mut Ensemble, from: u8, to: u8) -> Result<()> 
 
 fn wait_role(address: SocketAddr, role: &str) -> Result<()> {
     wait_for(role, LIMIT, || {
-        let status = admin::status(address).map_err(|e| e.to_string())?;
-        if status.role.as_str() == role && status.serving {
-            return Ok(());
-        }
-        Err(status.role.to_string())
+        let status = admin::status(address)?;
+        ensure!(
+            status.role.as_str() == role && status.serving,
+            "{}",
+            status.role
+        );
+        Ok(())
     })
 }
 

@@ -31,12 +31,11 @@ fn client_that_has_disconnected_and_its_path_are_shown_as_text() -> Result<()> {
     browser.shows("#load-clients", "127.0.0.1")?;
     // 600 requests in a window of 30 seconds at most, less a margin for late samples.
     wait_for("the requests of the closed connection", LIMIT, || {
-        let (_, metrics) = get(admin, "/metrics", None).map_err(|e| e.to_string())?;
+        let (_, metrics) = get(admin, "/metrics", None)?;
         let value = metrics.lines().find_map(|l| l.strip_prefix(CLIENT_SERIES));
         let rate = value.and_then(|value| value.trim().parse::<f64>().ok());
-        (rate >= Some(15.0))
-            .then_some(())
-            .ok_or(format!("{rate:?}"))
+        ensure!(rate >= Some(15.0), "{rate:?}");
+        Ok(())
     })?;
     let (_, metrics) = get(admin, "/metrics", None)?;
     // Besides the sets, there is one create, two new sessions and one close.
@@ -53,10 +52,10 @@ fn client_that_has_disconnected_and_its_path_are_shown_as_text() -> Result<()> {
 fn metrics_name_no_client_if_the_page_requires_a_login() -> Result<()> {
     let (_ensemble, _client, admin) = alone_with(&["quorate.page.login=required"])?;
     wait_for("a sample with the client", LIMIT, || {
-        let answer = get(admin, "/v1/overview", Some("digest super:pw"));
-        let (_, overview) = answer.map_err(|e| e.to_string())?;
+        let (_, overview) = get(admin, "/v1/overview", Some("digest super:pw"))?;
         let is_listed = overview.contains(r#""clients":[{"address":"127.0.0.1""#);
-        is_listed.then_some(()).ok_or(overview)
+        ensure!(is_listed, "{overview}");
+        Ok(())
     })?;
     let (_, metrics) = get(admin, "/metrics", None)?;
     ensure!(!metrics.contains(CLIENT_SERIES), "{metrics}");
@@ -72,8 +71,9 @@ fn port_of_the_prometheus_provider_names_no_client() -> Result<()> {
         &format!("metricsProvider.httpPort={}", provider.port()),
     ])?;
     wait_for("a sample with the client", LIMIT, || {
-        let (_, metrics) = get(admin, "/metrics", None).map_err(|e| e.to_string())?;
-        metrics.contains(CLIENT_SERIES).then_some(()).ok_or(metrics)
+        let (_, metrics) = get(admin, "/metrics", None)?;
+        ensure!(metrics.contains(CLIENT_SERIES), "{metrics}");
+        Ok(())
     })?;
     let (status, metrics) = get(provider, "/metrics", None)?;
     ensure!(

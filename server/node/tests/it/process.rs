@@ -51,7 +51,7 @@ pub(crate) fn run_refused(config: &Path, arguments: &[&str]) -> Output {
 #[track_caller]
 pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     peers::wait_for(what, TIMEOUT, || {
-        check().ok_or_else(|| "timed out".to_owned())
+        check().ok_or_else(|| std::io::Error::other("timed out").into())
     })
     .unwrap()
 }

@@ -205,8 +205,9 @@ fn try_create(client: &mut Client) -> Result<bool> {
 fn wait_writable(context: &CheckContext<'_>) -> Result<()> {
     let mut client = connect::client(context.service()?)?;
     wait_for("writes to resume", MINUTE, || {
-        let is_created = try_create(&mut client).map_err(|error| error.to_string())?;
-        is_created.then_some(()).ok_or("still refused".to_owned())
+        let is_created = try_create(&mut client)?;
+        ensure!(is_created, "still refused");
+        Ok(())
     })?;
     Ok(client.close()?)
 }

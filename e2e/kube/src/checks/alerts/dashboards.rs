@@ -214,13 +214,12 @@ fn poll_until(
     is_done: impl Fn(&[Query]) -> Result<bool>,
 ) -> Result<()> {
     wait_for("the work to be done", limit, || {
-        let text = |error: anyhow::Error| format!("{error:#}");
-        drop_answered(|expression| watch.prometheus.query(expression), open).map_err(text)?;
-        if is_done(open).map_err(text)? {
+        drop_answered(|expression| watch.prometheus.query(expression), open)?;
+        if is_done(open)? {
             return Ok(());
         }
         std::thread::sleep(POLL_PAUSE);
-        Err(format!("no answer yet to\n{}", reported(open)))
+        bail!("no answer yet to\n{}", reported(open))
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use quorate_testkit::cluster::{Node, network};
 use quorate_testkit::peers::wait_for;
 use serde_json::Value;
@@ -79,11 +79,11 @@ fn restore_zone_spread(context: &CheckContext<'_>, voter: &str) -> Result<()> {
     let zke = &context.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
     wait_for("a voter in each zone", READY_LIMIT, || {
-        let object = zke.get().map_err(|error| error.to_string())?;
+        let object = zke.get()?;
         let spread = condition(&object, "ZoneFaultTolerant");
         match spread.and_then(|c| c.get("status")).and_then(Value::as_str) {
             Some("True") => Ok(()),
-            _ => Err(format!("{spread:?}")),
+            _ => bail!("{spread:?}"),
         }
     })?;
     zke.wait_ready(context.progress, READY_LIMIT)

@@ -114,8 +114,7 @@ impl<'a> Ensembles<'a> {
         // Unless the upgrade removes the client addresses, the first step of the rollback has nothing to restore.
         for each in [self.full, self.pinned] {
             wait_for("member lines without addresses", READY_LIMIT, || {
-                let checked = check_client_addresses(each, false);
-                checked.map_err(|error| format!("{error:#}"))
+                check_client_addresses(each, false)
             })?;
         }
 
@@ -230,7 +229,7 @@ fn check_client_addresses(context: &CheckContext<'_>, are_listed: bool) -> Resul
 /// Waits until the backup has all writes so far, and is reported as healthy.
 fn back_up(context: &CheckContext<'_>) -> Result<()> {
     wait_for("a backup", UPLOADED_LIMIT, || {
-        plugin(context, &["backup", context.zke.name]).map_err(|error| error.to_string())
+        plugin(context, &["backup", context.zke.name])
     })?;
     context.wait_condition("BackupHealthy", "True").map(drop)
 }

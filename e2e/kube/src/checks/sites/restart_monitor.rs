@@ -65,9 +65,8 @@ impl RestartMonitor {
             }
             let left = self
                 .names(|voter| voter.is_down || uid(&voter.pod) == Some(voter.old_uid.as_str()));
-            left.is_empty()
-                .then_some(Ok(()))
-                .ok_or(format!("{left:?} to go"))
+            ensure!(left.is_empty(), "{left:?} to go");
+            Ok(Ok(()))
         })?
     }
 

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::tree::{self, Tree};
@@ -156,7 +156,7 @@ impl Run {
                 let mut agent = Process::start(&mut command, &log)?;
                 wait_for("an upload", LIMIT, || match self.objects() {
                     Ok(now) if now.len() > files => Ok(()),
-                    _ => Err(agent.log_tail()),
+                    _ => bail!("{}", agent.log_tail()),
                 })?;
                 agent.kill()
             }

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use quorate_testkit::cache;
 use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Process, Settings, ports, tree, wait_for};
@@ -48,13 +48,10 @@ fn round_trip(
     let first = backup.once(server, &[])?;
     write_some(server.client_address(), "/a")?;
     wait_for("the expiry of the first snapshot", START_LIMIT, || {
-        let expired = || {
-            backup.once(server, &["--snapshot-every=1s", "--keep=1s"])?;
-            let listed = shell::run(&mut backup.command(&["backup", "list"])?)?;
-            ensure!(!listed.contains("snapshot.0 "), "{listed}");
-            Ok(())
-        };
-        expired().map_err(|error| format!("{error:#}"))
+        backup.once(server, &["--snapshot-every=1s", "--keep=1s"])?;
+        let listed = shell::run(&mut backup.command(&["backup", "list"])?)?;
+        ensure!(!listed.contains("snapshot.0 "), "{listed}");
+        Ok(())
     })?;
     ensure!(
         backup.restored(&["--zxid", &first])?.is_err(),
@@ -104,9 +101,7 @@ impl<'a> Minio<'a> {
         };
         conda::MINIO_CLIENT.install()?;
         wait_for("a bucket", START_LIMIT, || {
-            minio
-                .client("mb --with-lock own/locked")
-                .map_err(|e| format!("{e:#}"))
+            minio.client("mb --with-lock own/locked")
         })?;
         minio.client("retention set --default compliance 1d own/locked")?;
         Ok(minio)
@@ -194,7 +189,7 @@ fn backup_agent_terminated_during_upload_leaves_no_incomplete_multipart_upload()
     };
     wait_for("an upload", START_LIMIT, || match unfinished() {
         Ok(listed) if listed.contains(&name) => Ok(()),
-        other => Err(format!("{other:?}")),
+        other => bail!("{other:?}"),
     })?;
     ensure!(agent.terminate()?.success(), "{}", agent.said()?);
     let listed = unfinished().unwrap_or_else(|error| error.to_string());
@@ -247,7 +242,7 @@ fn backup_round_trips_through_azurite_blob_store() -> Result<()> {
             USER,
             PASSWORD,
         ];
-        shell::call(&node, &words).map_err(|error| format!("{error:#}: {}", azurite.log_tail()))
+        shell::call(&node, &words).map_err(|error| anyhow!("{error:#}: {}", azurite.log_tail()))
     })?;
     let backup = Backup {
         url: "az://backups/orders".into(),

@@ -30,9 +30,7 @@ fn recorded(ensemble: &mut Ensemble, top_level: &str) -> Result<(ClickHouse, Rec
 
 /// Repeats a statement until it returns `wanted`.
 fn wait_for_rows(clickhouse: &mut ClickHouse, sql: &str, wanted: &str) -> Result<()> {
-    wait_for(sql, BACKGROUND_LIMIT, || {
-        expect(clickhouse, sql, wanted).map_err(|error| format!("{error:#}"))
-    })
+    wait_for(sql, BACKGROUND_LIMIT, || expect(clickhouse, sql, wanted))
 }
 
 /// Creates the table `{source}_rows`, and a view that fills it from the streaming table `source`.
@@ -112,7 +110,7 @@ fn the_kafka_engine_keeps_its_offsets_in_the_ensemble() -> Result<()> {
     wait_for("the committed offset", LIMIT, || {
         match client.get("/offsets/topics/rows/partitions/0/committed", false) {
             Ok((Some(offset), _)) if offset == "100" => Ok(()),
-            other => Err(format!("{other:?}")),
+            other => bail!("{other:?}"),
         }
     })?;
     clickhouse.query("DROP TABLE reader SYNC")?;
@@ -151,7 +149,7 @@ fn transactions_commit_roll_back_and_trim_their_log() -> Result<()> {
     wait_for("a trimmed log", LIMIT, || {
         match client.children("/clickhouse/txn/log") {
             Ok(log) if !log.contains(first_commit) => Ok(()),
-            other => Err(format!("{other:?}")),
+            other => bail!("{other:?}"),
         }
     })?;
 

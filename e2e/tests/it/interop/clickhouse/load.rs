@@ -82,8 +82,8 @@ impl Load {
         let wanted = self.successful_rounds.load(Relaxed) + ROUNDS;
         wait_for("ClickHouse's writes", ROUNDS_LIMIT, || {
             let done = self.successful_rounds.load(Relaxed);
-            let missing = || format!("{done} of {wanted} rounds");
-            (done >= wanted).then_some(()).ok_or_else(missing)
+            ensure!(done >= wanted, "{done} of {wanted} rounds");
+            Ok(())
         })
     }
 

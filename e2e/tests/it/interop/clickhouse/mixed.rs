@@ -1,6 +1,6 @@
 //! Tests ClickHouse beside other clients and beside Apache's servers.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_lab::lab::hashes;
 use quorate_testkit::client_program::Program;
 use quorate_testkit::peers::clickhouse::ClickHouse;
@@ -110,13 +110,13 @@ fn apache_voter_disables_keeper_write_extensions_and_can_lead() -> Result<()> {
 
     let transfer = |_: &Load| {
         wait_for("Apache as the leader", START_LIMIT, || {
-            let leader = ensemble.current_leader().ok_or("no leader")?;
+            let leader = ensemble.current_leader().context("no leader")?;
             if leader == apache {
                 return Ok(());
             }
-            let leader = ensemble.server(leader).map_err(|error| error.to_string())?;
+            let leader = ensemble.server(leader)?;
             let answer = admin::transfer(leader.admin_address(), Some(apache));
-            Err(format!("{answer:?}"))
+            bail!("{answer:?}")
         })?;
         ensemble.wait_serving()
     };

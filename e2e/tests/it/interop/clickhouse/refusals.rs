@@ -79,7 +79,8 @@ fn handshake_with_opentelemetry_tracing_is_rejected_with_cause_in_client_error_a
     let sql = "SELECT generateSerialID('ids')";
     expect_error(&mut clickhouse, sql, "opentelemetry tracing")?;
     wait_for("the remedy in the server's log", LIMIT, || {
-        let log = fs::read_to_string(server.log_path()).map_err(|error| error.to_string())?;
-        log.contains(SETTING).then_some(()).ok_or(log)
+        let log = fs::read_to_string(server.log_path())?;
+        ensure!(log.contains(SETTING), "{log}");
+        Ok(())
     })
 }

@@ -69,20 +69,16 @@ impl ServerProbe {
     }
 
     /// Returns the server's startup outcome, or an error while it is neither serving nor in leader election.
-    pub(super) fn startup_outcome(&self) -> Result<Outcome, String> {
+    pub(super) fn startup_outcome(&self) -> Result<Outcome> {
         if let Some(election) = self.election.filter(|_| self.looks) {
             let reached = TcpStream::connect_timeout(&election, DIAL_MAX);
-            return reached
-                .map(|_| Outcome::Looks)
-                .map_err(|e| format!("election port: {e}"));
+            return reached.map(|_| Outcome::Looks).context("the election port");
         }
         let shown = match self.client {
             Some(client) => four_letter::mode(client),
             None => self.answer(ProbeQuery::Certificate("secureClientPort")),
         };
-        shown
-            .map(|_| Outcome::Serves)
-            .map_err(|e| format!("client port: {e}"))
+        shown.map(|_| Outcome::Serves).context("the client port")
     }
 
     /// Runs a query against the server, and returns the response.

@@ -58,7 +58,8 @@ fn kafkas_tree_is_copied_in_two_minutes_over_a_slow_link_and_through_a_rolling_r
         for id in ensemble.restart_order()? {
             let due = bytes() + BYTES_BETWEEN_RESTARTS;
             wait_for("progress", LIMIT, || {
-                (bytes() > due).then_some(()).ok_or_else(|| copy.log_tail())
+                ensure!(bytes() > due, "{}", copy.log_tail());
+                Ok(())
             })?;
             ensemble.server(id)?.terminate()?;
             ensemble.server(id)?.start()?;

@@ -190,7 +190,8 @@ impl Installation {
                 || server
                     .said()
                     .is_ok_and(|log| log.contains("serving clients"));
-            is_done.then_some(()).ok_or_else(|| server.log_tail())
+            ensure!(is_done, "{}", server.log_tail());
+            Ok(())
         })
     }
 }

@@ -70,9 +70,7 @@ fn apply(admin: SocketAddr, root: &str, action: &Value) -> Result<()> {
         );
         anyhow::Ok(())
     };
-    wait_for("the tenant", LIMIT, || {
-        attempt().map_err(|error| format!("{error:#}"))
-    })
+    wait_for("the tenant", LIMIT, attempt)
 }
 
 /// Provisions the tenant at `root` with a SASL login, and returns the user name that the server has chosen.
