@@ -104,7 +104,7 @@ figures! {
     GeneratorTime = "generator_us_per_request", "generator us/request", 1;
     /// Duration of the unmeasured load before the measurement, in seconds.
     WarmUp = "warm_up_seconds", "warm-up s", 0;
-    /// Change of Apache's CPU time per request from after its warm-up to after twice that time, in percent.
+    /// Percentage by which doubling Apache's warm-up changes its CPU time per request.
     DoubledWarmUp = "doubled_warm_up_percent", "doubled warm-up %", 1;
     /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     SendDelay = "sent_late_p99_ms", "sent late p99 ms", 2;

@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// that one period with a snapshot or a garbage collection does not decide.
 const WINDOW_LEN: usize = 3;
 
-/// Number of periods whose median is the cost after a warm-up, with `--double-warm-up`.
+/// Length in periods of the two measurements that `--double-warm-up` compares.
 const COMPARED_LEN: usize = 2 * WINDOW_LEN;
 
 /// The highest share of the compilers in the CPU time of settled servers.
@@ -61,11 +61,11 @@ fn is_settled(periods: &[Period]) -> bool {
     compiling / WINDOW_LEN as f64 <= COMPILING_SHARE_MAX && last >= before * (1.0 - FALL_MAX)
 }
 
-/// Returns the change in percent from the cost after a warm-up to the cost after one of twice the length. `later` has
-/// the periods after the warm-up: as many again, and then `COMPARED_LEN`.
+/// Returns the percentage by which doubling the warm-up changes the CPU time per unit of work.
 ///
-/// The warm-up's own last window is no reference. The warm-up ends when that window is not cheaper than the one before,
-/// which selects a window that was slow by chance.
+/// `later` has all periods since the servers settled. Its first `COMPARED_LEN` periods follow the single warm-up, and its
+/// last ones follow the doubled warm-up. The periods before the servers settled would be a biased reference, because a
+/// window that is slow by chance makes the servers count as settled.
 fn doubled_change(later: &[Period]) -> Option<f64> {
     let once = later.first_chunk::<COMPARED_LEN>()?;
     let twice = later.last_chunk::<COMPARED_LEN>()?;

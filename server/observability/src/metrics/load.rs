@@ -97,7 +97,7 @@ struct CounterSample {
     written: NamespaceTotals,
     /// Number of times that the limit of tracked namespaces was reached.
     untracked: u64,
-    /// The requests of each client since the previous sample. All other fields count from the start of the process.
+    /// The requests of each client since the previous sample. The other counts in a sample are cumulative.
     clients: Vec<(IpAddr, u64)>,
 }
 
