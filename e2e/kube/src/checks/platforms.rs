@@ -185,8 +185,8 @@ pub(super) fn additions_need_permission(context: &CheckContext<'_>) -> Result<St
                 namespace,
             ];
             let found = kubectl.run(&words)?;
-            // Three claims, the client Service, and the three Services of the connect string.
-            ensure!(found.lines().count() == 7, "{found}");
+            // Three claims, the client Service, and the four Services `orders-connect-N`.
+            ensure!(found.lines().count() == 8, "{found}");
             Ok(())
         })
     });
