@@ -20,6 +20,9 @@ use crate::zke::{Zke, condition};
 
 const WRITERS: usize = 2;
 
+/// The top-level znode that the clients write and read.
+const BASE: &str = "/dashboards";
+
 /// Timeout for the operator to roll out a spec change.
 const WORK_LIMIT: Duration = Duration::from_secs(420);
 
@@ -71,7 +74,7 @@ pub(in crate::checks) fn queries_are_answered(context: &CheckContext<'_>) -> Res
     apply(&wanted)?;
     context.zke.wait_ready(context.progress, WORK_LIMIT)?;
     let watch = AlertMonitor::start(context)?;
-    let load = Load::start(context.service()?, "/dashboards", WRITERS)?;
+    let load = Load::start(context.service()?, BASE, WRITERS)?;
     let mut open = queries(&context.zke)?;
     let all = open.len();
     open.retain(|query| !query.is_about_sites());
@@ -132,13 +135,17 @@ fn paused_with_a_backup(
 }
 
 /// Creates a tenant and a two-site ensemble, so that their metrics exist. Adds the queries about sites to `open`, the queries
-/// without data so far, and polls until all return data, for at most [`SEEN_LIMIT`].
+/// without data so far, and polls until all return data, for at most [`SEEN_LIMIT`]. Each poll reads a znode,
+/// because the panels of the busiest paths omit a path that nobody reads.
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     tenants::with_quota(watch.context, || {
         sites::standby::with_small_standby(watch.context, |standby| {
             open.extend(queries(standby)?.into_iter().filter(Query::is_about_sites));
             let last = Instant::now();
             poll_until(watch, open, SEEN_LIMIT + MINUTE, |open| {
+                let mut reader = Client::connect(watch.context.service()?, SESSION)?;
+                reader.get(BASE, false)?;
+                reader.close()?;
                 Ok(open.is_empty() || last.elapsed() > SEEN_LIMIT)
             })
         })
