@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::leaderless::ElectionMonitor;
 use super::node_loss::victim;
-use super::plugin::plugin;
+use super::plugin::transfer_to;
 use super::scaling::request_voters;
 use super::{ADMIN_PORT, CheckContext, READY_LIMIT, reset_ensemble};
 use crate::connect;
@@ -31,7 +31,7 @@ pub(super) fn planned_work(context: &CheckContext<'_>) -> Result<String> {
     let restart = || context.zke.restart();
     let scale = |voters| request_voters(context, voters);
     let last = format!("{name}-voter-4");
-    let transfer = || plugin(context, &["transfer", name, "--to", &last]).map(drop);
+    let transfer = || transfer_to(context, &last).map(drop);
     let said = [
         step(context, "restart", 1, 3, true, restart)?,
         step(context, "3 to 5 voters", 0, 5, false, || scale(5))?,

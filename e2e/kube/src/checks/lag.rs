@@ -18,7 +18,7 @@ use super::alerts::lag::slow;
 use super::clients::equal_digests;
 use super::faults::{check_writes_on_all_pods, replace, wait_replaced};
 use super::lock_holder::{with_lock, with_lock_at};
-use super::plugin::plugin;
+use super::plugin::transfer_to;
 use super::sessions::drain;
 use super::storage_classes::wait_bound;
 use super::validation::set;
@@ -90,7 +90,7 @@ fn start(context: &CheckContext<'_>) -> Result<Voters> {
     context.apply_ready(&manifest)?;
     let [slow, leader, healthy] = [0, 1, 2].map(|n| format!("{}-voter-{n}", context.zke.name));
     if context.zke.leader_pod()? != leader {
-        plugin(context, &["transfer", context.zke.name, "--to", &leader])?;
+        transfer_to(context, &leader)?;
     }
     context.wait_healthy(3)?;
     Ok(Voters {

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::copies::restore;
-use super::plugin::{plugin, refused};
+use super::plugin::{plugin, refused, transfer_to};
 use super::validation::set;
 use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
@@ -422,7 +422,7 @@ fn switch(
     if (origin, scenario) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
         // A rollback normally replaces the leader last. Making server 2 the leader forces an election in the middle of the
         // rollback, in which one old and one new server must form a quorum.
-        plugin(context, &["transfer", context.zke.name, "--to", "2"])?;
+        transfer_to(context, "2")?;
     }
     go(&["--back"])?;
     kubernetes_keeps_the_endpoints(context, origin, origin.set())?;

@@ -21,6 +21,9 @@ const SESSION: Duration = Duration::from_secs(20);
 /// Timeout for the plugin to show a force-deleted pod as unavailable.
 const AWAY_LIMIT: Duration = Duration::from_secs(20);
 
+/// Timeout for the cluster's DNS cache, which keeps a record for 30 s, to drop the old address of a restarted pod.
+const DNS_LIMIT: Duration = Duration::from_secs(45);
+
 /// Runs the plugin on the ensemble's namespace.
 pub(super) fn plugin(context: &CheckContext<'_>, words: &[&str]) -> Result<String> {
     let mut command = Command::new(binary("QUORATE_PLUGIN_BIN")?);
@@ -30,6 +33,19 @@ pub(super) fn plugin(context: &CheckContext<'_>, words: &[&str]) -> Result<Strin
         .args(["--namespace", context.zke.namespace])
         .args(words);
     shell::run(&mut command)
+}
+
+/// Transfers the leadership to the voter `to`, and returns the plugin's output. The leader refuses a restarted voter whose name
+/// still resolves to its old address, so that refusal alone is retried.
+pub(super) fn transfer_to(context: &CheckContext<'_>, to: &str) -> Result<String> {
+    wait_for(
+        "a quorum to reach the successor",
+        DNS_LIMIT,
+        || match plugin(context, &["transfer", context.zke.name, "--to", to]) {
+            Err(error) if format!("{error:#}").contains("resolve to an old address") => Err(error),
+            outcome => Ok(outcome),
+        },
+    )?
 }
 
 /// Runs the kubectl plugin with `words`, and checks that it fails with a message that contains `says`.
@@ -172,7 +188,7 @@ fn check_transfer(context: &CheckContext<'_>, to: &str) -> Result<()> {
         .map(open)
         .collect::<Result<Vec<_>, _>>()?;
     check_loopback_needs_login(context, to)?;
-    let said = plugin(context, &["transfer", context.zke.name, "--to", to])?;
+    let said = transfer_to(context, to)?;
     ensure!(
         said.contains(&format!("leadership transferred to {to}")),
         "{said}"

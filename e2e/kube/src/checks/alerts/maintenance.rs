@@ -1,15 +1,13 @@
 //! Tests that no alert fires during rolling restarts, scaling and leadership transfers.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use quorate_testkit::shell;
 use serde_json::json;
 
 use super::{AlertMonitor, check_no_write_lost};
-use crate::binary;
 use crate::checks::observers::{Zones, with_observers, zones};
+use crate::checks::plugin::transfer_to;
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
@@ -92,13 +90,7 @@ fn transfer_leadership(context: &CheckContext<'_>) -> Result<usize> {
         if voter == context.zke.leader_pod()? {
             continue;
         }
-        let mut command = Command::new(binary("QUORATE_PLUGIN_BIN")?);
-        command
-            .arg("--kubeconfig")
-            .arg(context.zke.kubectl.kubeconfig())
-            .args(["--namespace", context.zke.namespace])
-            .args(["transfer", context.zke.name, "--to", &voter]);
-        shell::run(&mut command)?;
+        transfer_to(context, &voter)?;
         context.zke.wait_ready(context.progress, READY_LIMIT)?;
         done += 1;
     }
