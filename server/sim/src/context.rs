@@ -14,8 +14,8 @@ use crate::event::Event;
 use crate::invariants::CheckResult;
 use crate::keeper_rollout::KeeperSwitches;
 use crate::net::Net;
+use crate::parameters::Parameters;
 use crate::queue::{Queue, Us};
-use crate::seed::Parameters;
 use crate::slow_link::SlowLink;
 use crate::trace::Trace;
 

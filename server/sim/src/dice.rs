@@ -1,4 +1,6 @@
 //! The seeded random number generator from which all choices of a run derive.
+//!
+//! It is ChaCha, whose output is stable across platforms and versions, so a recorded seed replays the same run.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
@@ -43,5 +45,30 @@ impl Dice {
     /// Returns a random element of `items`, or `None` if it is empty.
     pub(crate) fn pick<T: Copy>(&mut self, items: &[T]) -> Option<T> {
         items.get(self.below(items.len())).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_uniform_stays_in_range_and_often_yields_both_small_and_large_values() {
+        let mut dice = Dice::new(1);
+        let all: Vec<u64> = (0..1000).map(|_| dice.log_uniform(10, 10_000)).collect();
+        assert!(all.iter().all(|n| (10..=10_000).contains(n)));
+        assert!(all.iter().filter(|n| **n < 100).count() > 250);
+        assert!(all.iter().filter(|n| **n > 1_000).count() > 250);
+    }
+
+    #[test]
+    fn same_seed_yields_the_same_random_sequence() {
+        let draw = |seed| {
+            let mut dice = Dice::new(seed);
+            (0..32).map(|_| dice.between(3, 900)).collect::<Vec<_>>()
+        };
+        assert_eq!(draw(7), draw(7));
+        assert_ne!(draw(7), draw(8));
+        assert!(draw(7).iter().all(|n| (3..=900).contains(n)));
     }
 }

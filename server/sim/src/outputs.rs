@@ -18,7 +18,7 @@ use crate::invariants::ledger::{Exception, writes_of};
 use crate::invariants::{CheckResult, Violation, damage_reports, ensure, protocol_errors};
 use crate::leader_stream::signature;
 use crate::net::SLOT_US;
-use crate::seed::Operation;
+use crate::parameters::Operation;
 use crate::server::Process;
 use crate::server::client_socket::ClientSocket;
 use crate::server::sockets::SocketState;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::checks::Counts;
 use crate::invariants::Violation;
+use crate::parameters::RunConfig;
 use crate::queue::Us;
-use crate::seed::RunConfig;
 use crate::world::World;
 
 /// The result of one simulation run.

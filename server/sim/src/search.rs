@@ -21,8 +21,8 @@ use crate::coverage::{Arrival, Coverage};
 use crate::dice::Dice;
 use crate::endpoint::StreamId;
 use crate::link_faults::LinkFaults;
+use crate::parameters::RunConfig;
 use crate::run::{Report, run_world};
-use crate::seed::RunConfig;
 use crate::server::Server;
 use crate::world::World;
 

@@ -12,8 +12,8 @@ use crate::context::Context;
 use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::Event;
 use crate::invariants::ledger::path_of;
+use crate::parameters::Operation;
 use crate::queue::Us;
-use crate::seed::Operation;
 use crate::workload::create_persistent;
 
 const SESSION_TIMEOUT_MS: i32 = 1_000;

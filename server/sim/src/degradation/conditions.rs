@@ -5,8 +5,8 @@
 
 use crate::dice::Dice;
 use crate::net::SLOT_US;
+use crate::parameters::Parameters;
 use crate::queue::Us;
-use crate::seed::Parameters;
 use crate::workload::profile::{Bulk, PAUSE_US, Payload, Profile};
 
 /// Upper bound of a round trip or a flush without any degradation.

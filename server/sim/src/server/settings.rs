@@ -15,7 +15,7 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 
 use crate::context::Context;
 use crate::limits::TXN_BYTES;
-use crate::seed::{Operation, Parameters};
+use crate::parameters::{Operation, Parameters};
 
 const COMMITTED_FILE: &str = "/conf/members";
 const PROPOSED_FILE: &str = "/conf/members.next";

@@ -1,7 +1,4 @@
-//! The seeded random number generator, and the parameters of a run that are drawn from its seed.
-//!
-//! The generator is ChaCha, whose output is stable across platforms and versions, so a recorded seed replays the same
-//! run.
+//! The configuration of a run, and the parameters that are drawn from its seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -628,30 +625,5 @@ impl Parameters {
             operation: Operation::None,
         }
         .with_operation(config)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log_uniform_stays_in_range_and_often_yields_both_small_and_large_values() {
-        let mut dice = Dice::new(1);
-        let all: Vec<u64> = (0..1000).map(|_| dice.log_uniform(10, 10_000)).collect();
-        assert!(all.iter().all(|n| (10..=10_000).contains(n)));
-        assert!(all.iter().filter(|n| **n < 100).count() > 250);
-        assert!(all.iter().filter(|n| **n > 1_000).count() > 250);
-    }
-
-    #[test]
-    fn same_seed_yields_the_same_random_sequence() {
-        let draw = |seed| {
-            let mut dice = Dice::new(seed);
-            (0..32).map(|_| dice.between(3, 900)).collect::<Vec<_>>()
-        };
-        assert_eq!(draw(7), draw(7));
-        assert_ne!(draw(7), draw(8));
-        assert!(draw(7).iter().all(|n| (3..=900).contains(n)));
     }
 }
