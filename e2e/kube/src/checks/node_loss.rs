@@ -12,8 +12,9 @@ use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::clients::equal_digests;
-use super::faults::{check_writes_on_all_pods, replace};
+use super::faults::check_writes_on_all_pods;
 use super::observers::{with_observers, zones};
+use super::plugin::plugin;
 use super::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
 use crate::zke::{condition, pod_name};
@@ -113,8 +114,9 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
         if let Some(node) = node {
             return Ok(node.clone());
         }
-        // The leader is on the node that the checks run on. Restart its pod to move the leadership elsewhere.
-        replace(context, &leader)?;
+        // The leader is on the node that the checks run on. Restarting its pod would add a second fault to the outage:
+        // its name would still resolve to the old address.
+        plugin(context, &["transfer", context.zke.name])?;
         bail!("{leader} leads")
     })
 }
