@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::clients::equal_digests;
 use super::faults::check_writes_on_all_pods;
 use super::observers::{with_observers, zones};
-use super::plugin::plugin;
+use super::plugin::transfer_to;
 use super::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
-use crate::zke::{condition, pod_name};
+use crate::zke::{condition, pod_name, role};
 
 const WRITERS: usize = 4;
 
@@ -115,8 +115,15 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
             return Ok(node.clone());
         }
         // The leader is on the node that the checks run on. Restarting its pod would add a second fault to the outage:
-        // its name would still resolve to the old address.
-        plugin(context, &["transfer", context.zke.name])?;
+        // its name would still resolve to the old address. The target is fixed, because this repeats until the status shows it.
+        let is_usable = |pod: &&Value| {
+            usable
+                .iter()
+                .any(|node| of(pod).as_ref() == Some(&node.name))
+        };
+        let mut voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
+        let successor = voters.find(is_usable).context("no voter on another node")?;
+        transfer_to(context, &pod_name(successor))?;
         bail!("{leader} leads")
     })
 }
