@@ -17,7 +17,7 @@ use super::observers::{with_observers, zones};
 use super::plugin::transfer_to;
 use super::{CheckContext, READY_LIMIT, reset_ensemble};
 use crate::load::Load;
-use crate::zke::{condition, pod_name, role};
+use crate::zke::{condition, node_name, pod_name, role};
 
 const WRITERS: usize = 4;
 
@@ -106,21 +106,20 @@ pub(super) fn victim(context: &CheckContext<'_>, of_leader: bool) -> Result<Node
     wait_for("a leader on the right node", READY_LIMIT, || {
         let leader = context.zke.leader_pod()?;
         let pods = context.zke.pods()?;
-        let of = |pod: &Value| pod.pointer("/spec/nodeName")?.as_str().map(str::to_owned);
-        let leads = pods.iter().find(|pod| pod_name(pod) == leader).and_then(of);
+        let leads = pods
+            .iter()
+            .find(|pod| pod_name(pod) == leader)
+            .map(node_name);
         let node = usable
             .iter()
-            .find(|node| (Some(&node.name) == leads.as_ref()) == of_leader);
+            .find(|node| (Some(node.name.as_str()) == leads) == of_leader);
         if let Some(node) = node {
             return Ok(node.clone());
         }
-        // The leader is on the node that the checks run on. Restarting its pod would add a second fault to the outage:
-        // its name would still resolve to the old address. The target is fixed, because this repeats until the status shows it.
-        let is_usable = |pod: &&Value| {
-            usable
-                .iter()
-                .any(|node| of(pod).as_ref() == Some(&node.name))
-        };
+        // The leader is on the node that the checks run on. Move it by a transfer, because a restart would leave the
+        // pod's old address in DNS during the outage. The transfer repeats until the status shows the new leader, so it
+        // always names the same successor.
+        let is_usable = |pod: &&Value| usable.iter().any(|node| node.name == node_name(pod));
         let mut voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
         let successor = voters.find(is_usable).context("no voter on another node")?;
         transfer_to(context, &pod_name(successor))?;
