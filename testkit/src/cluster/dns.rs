@@ -29,7 +29,7 @@ const RESTART_LIMIT: Duration = Duration::from_secs(60);
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
 
 /// TTL of DNS records. kube-dns and AKS cache for this long, so a replaced pod's name keeps its old address for a while.
-const TTL_SECONDS: u32 = 30;
+pub const TTL_SECONDS: u64 = 30;
 
 /// TTL of cached NXDOMAIN responses. It is short because a new pod looks up its peers before their records exist.
 const DENIAL_TTL_SECONDS: u32 = 1;

@@ -39,7 +39,7 @@ use super::{CheckContext, READY_LIMIT};
 use crate::OPERATOR_NAMESPACE;
 use crate::load::Load;
 use crate::prometheus::{Alert, Prometheus, TimeScale};
-use crate::zke::{is_ready, pod_name};
+use crate::zke::{is_ready, node_name, pod_name};
 
 /// Timeout for the first scrape of all pods.
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
@@ -252,9 +252,8 @@ fn check_no_write_lost(context: &CheckContext<'_>, load: Load) -> Result<String>
 
 /// Returns the node on which `pod` runs.
 fn node(context: &CheckContext<'_>, pod: &Value) -> Result<Node> {
-    let name = pod.pointer("/spec/nodeName").and_then(Value::as_str);
     let nodes = context.layout.nodes().into_iter();
-    let mut of_pod = nodes.filter(|node| name == Some(&node.name));
+    let mut of_pod = nodes.filter(|node| node.name == node_name(pod));
     of_pod.next().context("a pod on no node")
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::data_recovery::lose;
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, manifest, reset_ensemble};
-use crate::zke::{Zke, condition, pod_name, uid, uids};
+use crate::zke::{Zke, condition, node_name, pod_name, uid, uids};
 
 /// Timeout for the status conditions to report a broken pod. It includes the time for a rollout to replace a pod, and for the new
 /// pod to fail.
@@ -232,8 +232,8 @@ fn two_voters_share_a_zone(context: &CheckContext<'_>) -> Result<String> {
     delete_claim_and_pod(context, &victim)?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let pods = context.zke.pods()?;
-    let nodes = pods.iter().filter_map(|pod| pod.pointer("/spec/nodeName"));
-    let nodes: BTreeSet<&str> = nodes.filter_map(Value::as_str).collect();
+    let nodes = pods.iter().map(node_name);
+    let nodes: BTreeSet<&str> = nodes.filter(|node| !node.is_empty()).collect();
     ensure!(
         nodes.len() == 3,
         "after the remedy the voters are on {nodes:?}"
@@ -312,11 +312,9 @@ fn follower(context: &CheckContext<'_>) -> Result<(String, String)> {
     let pods = context.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) != leader);
     let pod = pod.context("no pod but the leader's")?;
-    let node = pod.pointer("/spec/nodeName").and_then(Value::as_str);
-    Ok((
-        pod_name(pod),
-        node.context("a pod without a node")?.to_owned(),
-    ))
+    let node = node_name(pod);
+    ensure!(!node.is_empty(), "a pod without a node");
+    Ok((pod_name(pod), node.to_owned()))
 }
 
 /// Waits until the ensemble has the expected condition. Returns a summary with its reason, its message and the time since

@@ -13,7 +13,7 @@ use super::plugin::transfer_to;
 use super::scaling::request_voters;
 use super::{ADMIN_PORT, CheckContext, READY_LIMIT, reset_ensemble};
 use crate::connect;
-use crate::zke::{condition, is_ready, pod_name, uids};
+use crate::zke::{condition, is_ready, node_name, pod_name, uids};
 
 /// Maximum allowed time without a leader during a leadership transfer.
 const PLANNED_LIMIT: Duration = Duration::from_millis(200);
@@ -113,11 +113,7 @@ pub(super) fn node_is_lost(context: &CheckContext<'_>) -> Result<String> {
 fn lose(context: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     let node = victim(context, of_leader)?;
     let pods = context.zke.pods()?;
-    let stays = |pod: &serde_json::Value| {
-        pod.pointer("/spec/nodeName")
-            .and_then(serde_json::Value::as_str)
-            != Some(&node.name)
-    };
+    let stays = |pod: &serde_json::Value| node_name(pod) != node.name;
     let stay: Vec<_> = pods.into_iter().filter(stays).collect();
     let addresses = stay
         .iter()

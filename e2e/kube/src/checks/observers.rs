@@ -17,7 +17,7 @@ use super::validation::set;
 use super::{ADMIN_PORT, CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::connect;
 use crate::load::Load;
-use crate::zke::{condition, pod_name, role, uid};
+use crate::zke::{condition, node_name, pod_name, role, uid};
 
 const WRITERS: usize = 2;
 
@@ -139,9 +139,10 @@ fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Resu
             .into_iter()
             .filter(|pod| role(pod) == Some("observer"))
             .collect();
+        let nodes: Vec<&str> = observers.iter().map(node_name).collect();
         let found: Vec<usize> = zones
             .values()
-            .map(|node| observers.iter().filter(|pod| on(pod, node)).count())
+            .map(|node| nodes.iter().filter(|name| *name == node).count())
             .collect();
         let all = observers.len() == counts.iter().sum::<usize>();
         ensure!(all && found == counts, "{found:?}");
@@ -167,10 +168,6 @@ fn spread(context: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Resu
     Ok(())
 }
 
-fn on(pod: &Value, node: &str) -> bool {
-    pod.pointer("/spec/nodeName").and_then(Value::as_str) == Some(node)
-}
-
 /// Checks that each server's status page shows the correct zone for every member that it lists, and that the leader's page lists
 /// all members.
 fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
@@ -178,7 +175,7 @@ fn zones_are_shown(context: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let mut wanted = BTreeMap::new();
     for pod in &pods {
         let id = admin::status(connect::pod(pod, ADMIN_PORT)?)?.server_id;
-        let zone = zones.iter().find(|(_, node)| on(pod, node));
+        let zone = zones.iter().find(|(_, node)| node_name(pod) == **node);
         let zone = zone.with_context(|| format!("{} is on no node", pod_name(pod)))?;
         wanted.insert(id, Some(zone.0.clone()));
     }

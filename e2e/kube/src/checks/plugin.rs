@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use quorate_testkit::cluster::dns;
 use quorate_testkit::peers::{Client, Process, ports, wait_for};
 use quorate_testkit::plain_http;
 use quorate_testkit::shell;
@@ -21,8 +22,8 @@ const SESSION: Duration = Duration::from_secs(20);
 /// Timeout for the plugin to show a force-deleted pod as unavailable.
 const AWAY_LIMIT: Duration = Duration::from_secs(20);
 
-/// Timeout for the cluster's DNS cache, which keeps a record for 30 s, to drop the old address of a restarted pod.
-const DNS_LIMIT: Duration = Duration::from_secs(45);
+/// Timeout for the cluster's DNS cache to drop the old address of a restarted pod.
+const DNS_LIMIT: Duration = Duration::from_secs(dns::TTL_SECONDS + 15);
 
 /// Runs the plugin on the ensemble's namespace.
 pub(super) fn plugin(context: &CheckContext<'_>, words: &[&str]) -> Result<String> {

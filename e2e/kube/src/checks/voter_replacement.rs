@@ -15,7 +15,7 @@ use super::validation::set;
 use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest, reset_ensemble};
 use crate::connect;
 use crate::load::Load;
-use crate::zke::{condition, pod_name};
+use crate::zke::{condition, node_name, pod_name};
 
 const WRITERS: usize = 2;
 
@@ -41,7 +41,7 @@ pub(super) fn lost_voter_is_replaced(context: &CheckContext<'_>) -> Result<Strin
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     let node = victim(context, false)?;
     let pods = context.zke.pods()?;
-    let on_node = |pod: &&Value| pod.pointer("/spec/nodeName") == Some(&json!(node.name));
+    let on_node = |pod: &&Value| node_name(pod) == node.name;
     let pod = pods.iter().find(on_node).map(pod_name);
     let pod = pod.context("a voter on the node")?;
     let id: u64 = pod.rsplit_once('-').context("an ordinal")?.1.parse()?;
