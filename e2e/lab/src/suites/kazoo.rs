@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use quorate_testkit::applications::sources;
 use quorate_testkit::cache;
-use quorate_testkit::peers::{apache, ports};
+use quorate_testkit::peers::{Kind, apache, ports};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 
@@ -66,6 +66,10 @@ pub fn run(
         // kazoo requires this variable, although the server script sets its own class path.
         .env("ZOOKEEPER_CLASSPATH", workspace.path())
         .env("ZOOKEEPER_PORT_OFFSET", free_ports()?.to_string());
+    if workspace.kind == Kind::Apache {
+        // Apache refuses DIGEST-MD5 in its default FIPS mode, and a test that fails on Apache is not required of Quorate.
+        command.env("JDK_JAVA_OPTIONS", "-Dzookeeper.fips-mode=false");
+    }
     realm.show(&mut command);
     match only {
         None => drop(command.arg("kazoo/tests")),
