@@ -34,8 +34,7 @@ public final class CallOrder implements TestExecutionListener {
     private static final List<Rule> RULES = List.of(
         // The client reports its connection after the listener is added.
         new Rule(EXPIRED_TEST, STATE_EVENT, 1, EXPIRED_TEST + "#setup", 1),
-        // The client reports the disconnect after the read has started. Stopping three servers can take
-        // two seconds, because the leader waits for its successor.
+        // The client reports the disconnect after the read has started.
         new Rule(EXPIRED_TEST + "#testReconnectWithoutExpiration", STATE_EVENT, 2,
             CURATOR + "CuratorZookeeperClient#internalBlockUntilConnectedOrTimedOut", 1),
         // The client reports the expiry after the session is marked as closed.

@@ -226,16 +226,16 @@ final class SuiteEnsemble {
 
     void kill() {
         processes.forEach(Process::destroyForcibly);
-        reap();
+        stop();
     }
 
+    /**
+     * Stops one member at a time. A leader that stops together with its followers waits seconds for a
+     * successor, and the tests' session timeouts leave no room for that.
+     */
     void stop() {
-        processes.forEach(Process::destroy);
-        reap();
-    }
-
-    private void reap() {
         for (Process process : processes) {
+            process.destroy();
             try {
                 if (!process.waitFor(STOP_LIMIT_MS, TimeUnit.MILLISECONDS)) {
                     process.destroyForcibly().waitFor();
