@@ -6,8 +6,11 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::slice;
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use quorate_settings::Settings;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -25,6 +28,50 @@ pub fn handshake_timeout(settings: &Settings) -> Duration {
     (settings.election_handshake_timeout).max(Duration::from_secs(10))
 }
 
+/// One pass over the addresses of a server, in their order of preference.
+///
+/// While an address is being dialed, those that have failed before it are retried. A new leader refuses connections for a
+/// moment, and its other address may be that of a deleted pod, which never answers.
+#[derive(Debug)]
+pub struct AddressPass<'a> {
+    untried: slice::Iter<'a, HostPort>,
+    /// The addresses that were dialed in this pass, and have not accepted a connection.
+    failed: Vec<&'a HostPort>,
+    connect_timeout: Duration,
+}
+
+impl<'a> AddressPass<'a> {
+    /// Begins a pass that waits up to `connect_timeout` for each of `targets`.
+    #[must_use]
+    pub fn new(targets: &'a [HostPort], connect_timeout: Duration) -> Self {
+        Self {
+            untried: targets.iter(),
+            failed: Vec::new(),
+            connect_timeout,
+        }
+    }
+
+    /// Dials the next address like [`member`]. Returns the connection with its address, which may be an earlier one, or
+    /// `None` at the end of the pass.
+    pub async fn dial_next(&mut self) -> Option<io::Result<(&'a HostPort, TcpStream)>> {
+        let target = self.untried.next()?;
+        let retry = |earlier: &'a HostPort| async move {
+            (earlier, repeated(|limit| any_address(earlier, limit)).await)
+        };
+        let mut retries: FuturesUnordered<_> = self.failed.iter().copied().map(retry).collect();
+        let outcome = tokio::select! {
+            biased;
+            Some(reached) = retries.next() => Ok(reached),
+            outcome = member(target, self.connect_timeout) => outcome.map(|stream| (target, stream)),
+        };
+        match &outcome {
+            Ok((reached, _)) => self.failed.retain(|earlier| earlier != reached),
+            Err(_) => self.failed.push(target),
+        }
+        Some(outcome)
+    }
+}
+
 /// Resolves `target` and connects to it, waiting up to `connect_timeout` for each of its addresses.
 ///
 /// # Errors
@@ -38,20 +85,22 @@ async fn hedged<T, F: Future<Output = io::Result<T>>>(
     connect_timeout: Duration,
     attempt: impl Fn(Duration) -> F,
 ) -> io::Result<T> {
-    let repeated = async {
-        let mut began = Instant::now();
-        loop {
-            sleep_until(began + ATTEMPT_TIMEOUT).await;
-            began = Instant::now();
-            if let Ok(connected) = attempt(ATTEMPT_TIMEOUT).await {
-                return connected;
-            }
-        }
-    };
     tokio::select! {
         biased;
         outcome = attempt(connect_timeout) => outcome,
-        connected = repeated => Ok(connected),
+        connected = repeated(&attempt) => Ok(connected),
+    }
+}
+
+/// Begins a short attempt after each [`ATTEMPT_TIMEOUT`], until one succeeds.
+async fn repeated<T, F: Future<Output = io::Result<T>>>(attempt: impl Fn(Duration) -> F) -> T {
+    let mut began = Instant::now();
+    loop {
+        sleep_until(began + ATTEMPT_TIMEOUT).await;
+        began = Instant::now();
+        if let Ok(connected) = attempt(ATTEMPT_TIMEOUT).await {
+            return connected;
+        }
     }
 }
 
@@ -96,6 +145,13 @@ pub(crate) mod tests {
     use socket2::{Domain, Socket, Type};
 
     use super::*;
+
+    pub(crate) fn host_port(address: SocketAddr) -> HostPort {
+        HostPort {
+            host: address.ip().to_string(),
+            port: address.port(),
+        }
+    }
 
     /// Returns a listener whose accept queue is full, so that connection attempts hang until the test accepts one.
     ///
@@ -142,6 +198,25 @@ pub(crate) mod tests {
                 winner
             );
         }
+    }
+
+    #[tokio::test]
+    async fn pass_retries_a_refused_address_until_it_has_accepted_once() {
+        let late = tokio::net::TcpSocket::new_v4().unwrap();
+        late.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (dead, _queued) = unresponsive_listener();
+        let [first, second] =
+            [late.local_addr(), dead.local_addr()].map(|at| host_port(at.unwrap()));
+        let targets = [first.clone(), second.clone(), second];
+        let mut pass = AddressPass::new(&targets, ATTEMPT_TIMEOUT * 3);
+        assert!(pass.dial_next().await.unwrap().is_err());
+
+        let _listener = late.listen(8).unwrap();
+        assert_eq!(pass.dial_next().await.unwrap().unwrap().0, &first);
+        // A caller continues only after a failed handshake, so another connection would displace the remaining addresses.
+        let error = pass.dial_next().await.unwrap().unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        assert!(pass.dial_next().await.is_none());
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_process::nonce;
 use quorate_tls::PeerStream;
 use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 use zk_wire::membership::HostPort;
@@ -13,7 +14,7 @@ use zk_wire::membership::HostPort;
 use super::ElectionPort;
 use super::link;
 use super::peer_link::PeerLink;
-use crate::net::connect;
+use crate::net::connect::AddressPass;
 
 /// Initial delay between dial attempts. Doubles after each failure, up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -52,27 +53,31 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     }
 }
 
-/// Tries each of the peer's addresses once. Returns `Ok(None)` if the peer was reached but has the larger id, so that
+/// Makes one pass over the peer's addresses. Returns `Ok(None)` if the peer was reached but has the larger id, so that
 /// it will dial back.
 async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<PeerStream>, String> {
     let mut last = String::new();
-    for target in peer_link.dial_addresses() {
-        match connect(port, peer_link, &target).await {
-            Ok(reached) => return Ok(reached),
-            Err(why) => last = why,
-        }
+    let addresses = peer_link.dial_addresses();
+    let connect_timeout = port.reachability_timeout.unwrap_or(port.connect_timeout);
+    let mut pass = AddressPass::new(&addresses, connect_timeout);
+    while let Some(dialed) = pass.dial_next().await {
+        last = match dialed {
+            Ok((target, stream)) => match handshake(port, peer_link, stream, target).await {
+                Ok(reached) => return Ok(reached),
+                Err(why) => why,
+            },
+            Err(error) => error.to_string(),
+        };
     }
     Err(last)
 }
 
-async fn connect(
+async fn handshake(
     port: &ElectionPort,
     peer_link: &PeerLink,
+    stream: TcpStream,
     target: &HostPort,
 ) -> Result<Option<PeerStream>, String> {
-    let connect_timeout = port.reachability_timeout.unwrap_or(port.connect_timeout);
-    let stream = connect::member(target, connect_timeout).await;
-    let stream = stream.map_err(|e| e.to_string())?;
     let hello = port.initial_message();
     let introduced = port.introduce(stream, &target.host, &hello).await;
     let mut stream = introduced.map_err(|why| format!("{target}: {why}"))?;

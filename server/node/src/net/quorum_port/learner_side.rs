@@ -9,6 +9,7 @@ use quorate_process::memory::pressure;
 use quorate_process::nonce;
 use quorate_tls::{PeerSecurity, PeerStream};
 use tokio::io::AsyncRead;
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +21,7 @@ use zk_wire::quorum::{Packet, PacketSource};
 use super::{
     LinkFlowControl, ProgressReporter, close_gracefully, next_link_packet, run_link, snapshot,
 };
-use crate::net::connect;
+use crate::net::connect::{self, AddressPass};
 use crate::net::messages::PeerMessage;
 use crate::net::outbox::{Outbox, PlainWriter};
 use crate::net::peer_auth::PeerAuth;
@@ -36,14 +37,6 @@ const PAUSE_MIN: Duration = Duration::from_micros(125);
 /// Minimum time to keep retrying a leader that is unreachable, because its DNS name may still resolve to an old
 /// address. Kept short because its host may be down, which only a new election resolves.
 const UNREACHABLE_RETRY_WINDOW: Duration = Duration::from_secs(3);
-
-/// A failed attempt to connect to the leader.
-#[derive(Debug)]
-struct ConnectFailure {
-    reason: String,
-    /// Whether the attempt timed out, found no route, or failed in DNS, as opposed to being refused.
-    unreachable: bool,
-}
 
 /// A request from the core to connect to the leader.
 #[derive(Debug)]
@@ -131,16 +124,20 @@ impl LearnerSide {
         let mut pause = PAUSE_MIN.min(self.retry_delay);
         loop {
             let mut last = String::new();
-            for target in leader {
-                match self.attempt(target).await {
-                    Ok(stream) => return Ok(stream),
-                    Err(failure) => {
-                        if failure.unreachable {
+            let mut pass = AddressPass::new(leader, self.attempt_timeout);
+            while let Some(dialed) = pass.dial_next().await {
+                last = match dialed {
+                    Ok((target, stream)) => match self.handshake(stream, target).await {
+                        Ok(stream) => return Ok(stream),
+                        Err(why) => format!("{target}: {why}"),
+                    },
+                    Err(error) => {
+                        if connect::is_unreachable(&error) {
                             retry_window = retry_window.max(UNREACHABLE_RETRY_WINDOW);
                         }
-                        last = failure.reason;
+                        error.to_string()
                     }
-                }
+                };
             }
             if start.elapsed() >= retry_window {
                 return Err(last);
@@ -150,22 +147,11 @@ impl LearnerSide {
         }
     }
 
-    /// Tries once to connect and authenticate at `target`.
-    async fn attempt(&self, target: &HostPort) -> Result<PeerStream, ConnectFailure> {
-        let stream = connect::member(target, self.attempt_timeout).await;
-        let stream = stream.map_err(|e| ConnectFailure {
-            unreachable: connect::is_unreachable(&e),
-            reason: e.to_string(),
-        })?;
-        let refused = |why: String| ConnectFailure {
-            unreachable: false,
-            reason: format!("{target}: {why}"),
-        };
+    /// Performs TLS and SASL on `stream`, a connection to `target`.
+    async fn handshake(&self, stream: TcpStream, target: &HostPort) -> Result<PeerStream, String> {
         let name = zk_dns::certificate_name(&target.host);
-        let secured = self.security.secure_outgoing(stream, name).await;
-        let stream = secured.map_err(refused)?;
-        let authenticated = self.auth.authenticate_outgoing(stream, &target.host).await;
-        authenticated.map_err(refused)
+        let stream = self.security.secure_outgoing(stream, name).await?;
+        self.auth.authenticate_outgoing(stream, &target.host).await
     }
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {
@@ -208,6 +194,7 @@ impl LearnerSide {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::connect::tests::host_port;
 
     fn side() -> LearnerSide {
         LearnerSide {
@@ -223,17 +210,10 @@ mod tests {
         }
     }
 
-    fn at(address: std::net::SocketAddr) -> Vec<HostPort> {
-        vec![HostPort {
-            host: address.ip().to_string(),
-            port: address.port(),
-        }]
-    }
-
     #[tokio::test]
     async fn connect_to_unresponsive_leader_is_retried_after_timeout() {
         let (listener, _queued) = connect::tests::unresponsive_listener();
-        let leader = at(listener.local_addr().unwrap());
+        let leader = [host_port(listener.local_addr().unwrap())];
         let side = side();
         let accepting = async {
             // Start accepting only after the first connection attempt has timed out.
@@ -250,9 +230,26 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn leader_that_listens_late_is_reached_while_its_other_address_is_unresponsive() {
+        let late = tokio::net::TcpSocket::new_v4().unwrap();
+        late.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (dead, _queued) = connect::tests::unresponsive_listener();
+        let addresses = [late.local_addr(), dead.local_addr()];
+        let leader = addresses.map(|address| host_port(address.unwrap()));
+        let mut side = side();
+        side.attempt_timeout = Duration::from_secs(60);
+        let mut connecting = std::pin::pin!(side.connect(&leader));
+        let early = timeout(connect::ATTEMPT_TIMEOUT / 2, &mut connecting).await;
+        assert!(early.is_err(), "{early:?}");
+        let _listener = late.listen(8).unwrap();
+        let connected = timeout(side.attempt_timeout / 4, connecting).await;
+        connected.expect("a connection in time").unwrap();
+    }
+
+    #[tokio::test]
     async fn refused_connection_to_leader_fails_before_retry_window_ends() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let leader = at(listener.local_addr().unwrap());
+        let leader = [host_port(listener.local_addr().unwrap())];
         drop(listener);
         let start = Instant::now();
         assert!(side().connect(&leader).await.is_err());
