@@ -6,7 +6,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::slice;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -30,11 +29,12 @@ pub fn handshake_timeout(settings: &Settings) -> Duration {
 
 /// One pass over the addresses of a server, in their order of preference.
 ///
-/// While an address is being dialed, those that have failed before it are retried. A new leader refuses connections for a
-/// moment, and its other address may be that of a deleted pod, which never answers.
+/// While an address is being dialed, those that have failed before it are retried every second. A new leader refuses
+/// connections for a moment, and its other address may be that of a deleted pod, which never answers.
 #[derive(Debug)]
 pub struct AddressPass<'a> {
-    untried: slice::Iter<'a, HostPort>,
+    /// The addresses whose first attempt has not ended.
+    remaining: &'a [HostPort],
     /// The addresses that were dialed in this pass, and have not accepted a connection.
     failed: Vec<&'a HostPort>,
     connect_timeout: Duration,
@@ -45,7 +45,7 @@ impl<'a> AddressPass<'a> {
     #[must_use]
     pub fn new(targets: &'a [HostPort], connect_timeout: Duration) -> Self {
         Self {
-            untried: targets.iter(),
+            remaining: targets,
             failed: Vec::new(),
             connect_timeout,
         }
@@ -54,21 +54,23 @@ impl<'a> AddressPass<'a> {
     /// Dials the next address like [`member`]. Returns the connection with its address, which may be an earlier one, or
     /// `None` at the end of the pass.
     pub async fn dial_next(&mut self) -> Option<io::Result<(&'a HostPort, TcpStream)>> {
-        let target = self.untried.next()?;
+        let (target, later) = self.remaining.split_first()?;
         let retry = |earlier: &'a HostPort| async move {
             (earlier, repeated(|limit| any_address(earlier, limit)).await)
         };
         let mut retries: FuturesUnordered<_> = self.failed.iter().copied().map(retry).collect();
-        let outcome = tokio::select! {
+        tokio::select! {
             biased;
-            Some(reached) = retries.next() => Ok(reached),
-            outcome = member(target, self.connect_timeout) => outcome.map(|stream| (target, stream)),
-        };
-        match &outcome {
-            Ok((reached, _)) => self.failed.retain(|earlier| earlier != reached),
-            Err(_) => self.failed.push(target),
+            Some((earlier, stream)) = retries.next() => {
+                self.failed.retain(|failed| *failed != earlier);
+                Some(Ok((earlier, stream)))
+            }
+            outcome = member(target, self.connect_timeout) => {
+                self.remaining = later;
+                self.failed.extend(outcome.is_err().then_some(target));
+                Some(outcome.map(|stream| (target, stream)))
+            }
         }
-        Some(outcome)
     }
 }
 
@@ -205,15 +207,13 @@ pub(crate) mod tests {
         let late = tokio::net::TcpSocket::new_v4().unwrap();
         late.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let (dead, _queued) = unresponsive_listener();
-        let [first, second] =
-            [late.local_addr(), dead.local_addr()].map(|at| host_port(at.unwrap()));
-        let targets = [first.clone(), second.clone(), second];
+        let targets = [late.local_addr(), dead.local_addr()].map(|at| host_port(at.unwrap()));
         let mut pass = AddressPass::new(&targets, ATTEMPT_TIMEOUT * 3);
         assert!(pass.dial_next().await.unwrap().is_err());
 
         let _listener = late.listen(8).unwrap();
-        assert_eq!(pass.dial_next().await.unwrap().unwrap().0, &first);
-        // A caller continues only after a failed handshake, so another connection would displace the remaining addresses.
+        assert_eq!(pass.dial_next().await.unwrap().unwrap().0, &targets[0]);
+        // If the handshake at the first address fails, the second address gets its full timeout.
         let error = pass.dial_next().await.unwrap().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert!(pass.dial_next().await.is_none());
