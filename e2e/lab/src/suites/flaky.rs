@@ -30,7 +30,7 @@ pub struct Flaky {
 }
 
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 3] = [
+pub const FLAKY: [Flaky; 4] = [
     Flaky {
         test: "org.apache.curator.framework.recipes.locks.TestInterProcessMutex#testReentrant2Threads()",
         why: "holds a lock for ten seconds, and expects that a second thread, which waits just as long, gives up \
@@ -38,6 +38,13 @@ pub const FLAKY: [Flaky; 3] = [
         late: "org.apache.curator.framework.recipes.locks.LockInternals#attemptLock:4000,\
                org.apache.curator.framework.recipes.locks.InterProcessMutex#isAcquiredInThisProcess:300",
         is_expected: |reason| reason == "expected: <false> but was: <true>",
+    },
+    Flaky {
+        test: "org.apache.curator.framework.recipes.locks.TestInterProcessSemaphoreCluster\
+               #testKilledServerWithEnsembleProvider()",
+        why: "reads its count of lease holders when the first holder signals, which is before that holder increments it",
+        late: "org.apache.curator.framework.recipes.locks.TestInterProcessSemaphoreCluster$2#call>incrementAndGet:300",
+        is_expected: |reason| reason == "expected: <1> but was: <0>",
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.shared.TestSharedCount#testMultiClients()",
