@@ -119,20 +119,24 @@ impl World {
     fn draw_plans(&mut self, server: u8, failure: Option<Failure>, calm_us: Us) -> Vec<Plan> {
         let (dice, now) = (&mut self.operation_dice, self.cx.q.now());
         let mut behaviors = vec![Behavior::Owner, Behavior::Light, Behavior::Heavy];
+        let budget = self.cx.params.client_limits.replies_bytes;
+        // Enough stalled readers to fill the reply budget again after each eviction.
+        let crowd = if budget >= AMPLE_BYTES { 36 } else { 12 };
         for (behavior, counts) in [
             (Behavior::Cache, [0, 1, 1, 1]),
             (Behavior::Export, [0, 0, 1, 2]),
             (Behavior::Batch, [0, 0, 1, 1]),
-            (Behavior::StalledReader, [0, 0, 0, 12]),
+            (Behavior::StalledReader, [0, 0, 0, crowd]),
             (Behavior::StalledUpload, [0, 0, 0, 12]),
         ] {
             behaviors.extend(vec![behavior; dice.pick(&counts).unwrap_or(0)]);
         }
         let count = |wanted: &[Behavior]| behaviors.iter().filter(|b| wanted.contains(b)).count();
-        let budget = self.cx.params.client_limits.replies_bytes;
         let stalled_bytes: u64 = behaviors.iter().map(|b| b.stalled_bytes()).sum();
+        // Beside stalled neighbours, only the stalled clients' share of a budget is safe from eviction. The replies of a `Cache`
+        // fit into it. Those of a `Batch` do not, nor do the requests of either.
         let has_room = budget >= AMPLE_BYTES
-            && stalled_bytes == 0
+            && (stalled_bytes == 0 || count(&[Behavior::Batch, Behavior::StalledUpload]) == 0)
             && count(&[Behavior::Cache, Behavior::Batch]) < 2;
         let plan = |behavior: &Behavior| {
             let is_slow = matches!(behavior, Behavior::Cache | Behavior::Export);

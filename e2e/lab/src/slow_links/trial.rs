@@ -145,13 +145,14 @@ fn beside_stalled_neighbours(server: SocketAddr, work: impl FnOnce() -> Result<(
         ];
         let outcome = work();
         stop.store(true, Ordering::Relaxed);
+        outcome?;
         for thread in neighbours {
             ensure!(
                 thread.join().is_ok_and(|sessions| sessions > 0),
                 "no neighbour had a session"
             );
         }
-        outcome
+        Ok(())
     })
 }
 

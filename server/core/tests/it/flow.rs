@@ -203,7 +203,7 @@ fn client_that_pings_and_reads_nothing_is_reset_after_three_session_timeouts() {
 }
 
 #[test]
-fn full_budget_delays_copies_but_not_values_and_then_the_largest_charges_pay() {
+fn full_budget_delays_copies_but_not_values_and_then_stalled_clients_keep_a_quarter() {
     let (mut c, healthy) = ensemble();
     let [small, large, middle] = [1, 6, 4].map(|count| slow(&mut c, [copies(count)]));
     c.run(5000);
@@ -218,6 +218,30 @@ fn full_budget_delays_copies_but_not_values_and_then_the_largest_charges_pay() {
         [large, middle],
         "{small:?} holds less than a quarter"
     );
+}
+
+#[test]
+fn stalled_lock_holders_and_then_small_charges_get_the_quarter_that_they_fit_into() {
+    const LOCK: i32 = EPHEMERAL;
+    // The create flags and the number of copied values of each client, and the only one that stays connected.
+    for (clients, kept) in [
+        (vec![(0, 1), (0, 3), (0, 4), (LOCK, 2)], 3),
+        (vec![(LOCK, 2), (LOCK, 3), (LOCK, 4), (LOCK, 1)], 3),
+        (vec![(LOCK, 6), (0, 1), (0, 3)], 1),
+    ] {
+        let (mut c, healthy) = ensemble();
+        let mut conns = Vec::new();
+        for (n, &(flags, count)) in clients.iter().enumerate() {
+            let path = format!("/client-{n}");
+            conns.push(slow(&mut c, [(2, create(&path, flags)), copies(count)]));
+        }
+        c.send_all(1, healthy, [copies(1)]);
+        c.run(2500);
+        assert_eq!(c.headers(healthy), [(1, 0)]);
+        conns.remove(kept);
+        c.resets.sort_unstable();
+        assert_eq!(c.resets, conns, "{clients:?}");
+    }
 }
 
 #[test]

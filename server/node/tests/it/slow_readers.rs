@@ -148,7 +148,7 @@ fn clients_whose_replies_keep_far_too_many_replaced_values_alive_are_closed() {
     wait_for("the end of a client", || {
         (closed(&server) > 0).then_some(())
     });
-    assert!(server.log_text().contains("it has the most unread replies"));
+    assert!(server.log_text().contains("it has unread replies"));
 }
 
 #[test]

@@ -10,7 +10,7 @@
 //!   (`flow/admission.rs`).
 //! - **A stalled client gets more room,** because some clients read nothing while they send. If its socket is not read for
 //!   memory, its window opens, and then it may park more requests, each up to three quarters of the budget.
-//! - **The largest charge pays** if a budget stays full and a request needs it (`flow/eviction.rs`).
+//! - **Stalled clients pay, and then the largest charges,** if a budget stays full and a request needs it (`flow/eviction.rs`).
 //! - **The session stays alive** while the socket waits for the server, and while the client reads its replies.
 //! - **Writes to the socket pause** while the session's lease does not permit sending (`lease.rs`).
 //!
@@ -336,7 +336,7 @@ impl Clients {
             }
             self.schedule(db, id);
         }
-        self.evict(out);
+        self.evict(db, out);
         self.flow.check_at = (!self.flow.attended.is_empty()).then(|| self.now.plus(CHECK_MS));
         unread
     }

@@ -22,10 +22,9 @@ const STALLED_TIMEOUTS: u64 = 3;
 /// are reset without a grace period.
 const CEILING_FACTOR: u64 = 3;
 
-const REPLIES: &str = "it has the most unread replies and notifications, and those of all clients exceed \
-                       quorate.replies.bytesMax";
+const REPLIES: &str = "it has unread replies or notifications, and those of all clients exceed quorate.replies.bytesMax";
 
-const REQUESTS: &str = "it has the most requests that are incomplete or wait behind unread replies, and other clients \
+const REQUESTS: &str = "it has requests that are incomplete or wait behind unread replies, and other clients \
                         need that memory; check its network, or raise the memory limit";
 
 fn reply_charge(account: &Account) -> u64 {
@@ -73,8 +72,8 @@ impl Clients {
         }
     }
 
-    /// Closes the connections that have stopped reading, and the largest holders of a budget that others wait for.
-    pub(super) fn evict(&mut self, out: &mut Outputs) {
+    /// Closes the connections that have stopped reading, and makes room in a budget that others wait for.
+    pub(super) fn evict(&mut self, db: &Database, out: &mut Outputs) {
         let clock_ms = self.flow.clock_ms;
         let has_stopped = |id: &ConnId| {
             self.conns.get(id).is_some_and(
@@ -110,7 +109,7 @@ impl Clients {
             && self.attended().any(needs_memory)
         {
             let limit = stalled_share(self.flow.requests_max);
-            self.close_largest(request_charge, (limit, full_ms), REQUESTS, out);
+            self.make_room(db, request_charge, (limit, full_ms), REQUESTS, out);
         }
 
         let budget = self.flow.replies_max;
@@ -121,51 +120,59 @@ impl Clients {
                 .is_some_and(|conn| !conn.account.is_behind())
         };
         if self.flow.total.reply_bytes >= ceiling {
-            self.close_largest(reply_charge, (ceiling, u64::MAX), REPLIES, out);
+            self.make_room(db, reply_charge, (ceiling, u64::MAX), REPLIES, out);
         } else if let Some(full_ms) = overdue_ms(self.flow.replies_full_since)
             && (self.scheduler.waiting_for_memory(&self.flow).iter()).any(is_caught_up)
         {
-            self.close_largest(reply_charge, (budget, full_ms), REPLIES, out);
+            self.make_room(db, reply_charge, (budget, full_ms), REPLIES, out);
         }
     }
 
-    /// Resets the connections that use the most of a memory budget of `limit` bytes, which has been full for `full_ms`.
+    /// Resets connections to make room in a memory budget of `limit` bytes, which has been full for `full_ms`.
     ///
-    /// Stalled clients go first, until they use at most a quarter of it, which spares a small client whose link is down.
+    /// Stalled clients keep a quarter of it, and those that do not fit go first. A client whose link is down for a moment
+    /// is stalled too. So that room goes first to lock holders, which a disconnect costs most, and then to small charges.
     /// The others get a grace period inversely proportional to their share, so that many small readers can all finish.
-    fn close_largest(
+    fn make_room(
         &mut self,
+        db: &Database,
         charge: fn(&Account) -> u64,
         (limit, full_ms): (u64, u64),
         why: &'static str,
         out: &mut Outputs,
     ) {
-        let entry = |(id, account): (ConnId, &Account)| {
-            (
-                charge(account),
-                account.unsent.bytes,
-                id,
-                self.flow.is_stalled(account),
-            )
-        };
-        let mut holders: Vec<_> = self.attended().map(entry).collect();
-        let mut held: u64 = holders.iter().map(|(charge, ..)| charge).sum();
+        let entry = |(id, account): (ConnId, &Account)| (charge(account), account.unsent.bytes, id);
+        let mut charges: Vec<_> = self.attended().map(entry).collect();
+        let mut held: u64 = charges.iter().map(|(charge, ..)| charge).sum();
         if held < limit {
             return;
         }
-        holders.sort_unstable_by(|one, other| other.cmp(one));
-        let stalled = holders.iter().filter(|(.., is_stalled)| *is_stalled);
-        let mut stalled_bytes: u64 = stalled.map(|(charge, ..)| charge).sum();
-        let mut victims = Vec::new();
-        holders.retain(|&(charge, _, id, is_stalled)| {
-            let pays = is_stalled && stalled_bytes > limit / 4;
+        let is_stalled = |id| {
+            self.conns
+                .get(&id)
+                .is_some_and(|conn| self.flow.is_stalled(&conn.account))
+        };
+        let holds_lock = |id| {
+            self.conns
+                .get(&id)
+                .is_some_and(|conn| db.owns_ephemerals(conn.session))
+        };
+        charges.sort_by_cached_key(|&(charge, unsent, id)| (!holds_lock(id), charge, unsent));
+        let (mut room, mut victims) = (limit / 4, Vec::new());
+        charges.retain(|&(charge, _, id)| {
+            let pays = is_stalled(id) && charge > room;
             if pays {
-                (held, stalled_bytes) = (held - charge, stalled_bytes - charge);
+                held -= charge;
                 victims.push(id);
+            } else if is_stalled(id) {
+                room -= charge;
             }
             !pays
         });
-        for (charge, _, id, _) in holders {
+        // The log names only the first few.
+        victims.reverse();
+        charges.sort_unstable_by(|one, other| other.cmp(one));
+        for (charge, _, id) in charges {
             let is_due = charge.saturating_mul(full_ms) >= limit.saturating_mul(PATIENCE_MS / 2);
             if held >= limit && is_due {
                 held -= charge;
