@@ -30,6 +30,9 @@ const SETUP_MAX_US: Us = 30_000_000;
 /// The length of a server's failure: longer than the sessions of the slow clients.
 const FAILURE_US: Us = 10_000_000;
 
+/// The longest outage of a link in a run without a failure. A slow client stays connected through it.
+const OUTAGE_MAX_US: Us = 1_800_000;
+
 const FAST: Bandwidth = Bandwidth {
     bytes_per_s: 2_000_000,
     outage: 0..0,
@@ -142,12 +145,16 @@ impl World {
             let is_slow = matches!(behavior, Behavior::Cache | Behavior::Export);
             // No outage while the server is frozen: it cannot reset the connection, so its kernel would deliver buffered
             // replies later than the session lease allows.
-            let has_outage = dice.percent(60) && failure != Some(Failure::Freeze);
+            let has_outage =
+                (dice.percent(60) || stalled_bytes > 0) && failure != Some(Failure::Freeze);
             let outage_at = now + calm_us + dice.between(0, 5_000_000);
             let outage_us = if failure.is_some() {
                 8_000_000
+            } else if stalled_bytes > 0 {
+                // Long enough that the server takes the client for one of its stalled neighbours.
+                OUTAGE_MAX_US
             } else {
-                dice.between(0, 1_800_000)
+                dice.between(0, OUTAGE_MAX_US)
             };
             let slow = Bandwidth {
                 bytes_per_s: dice.between(64_000, 128_000),
