@@ -136,8 +136,9 @@ impl World {
         }
         let count = |wanted: &[Behavior]| behaviors.iter().filter(|b| wanted.contains(b)).count();
         let stalled_bytes: u64 = behaviors.iter().map(|b| b.stalled_bytes()).sum();
-        // Beside stalled neighbours, only the stalled clients' share of a budget is safe from eviction. The replies of a `Cache`
-        // fit into it. Those of a `Batch` do not, nor do the requests of either.
+        // When stalled clients fill a memory budget, the server spares a lock holder in an outage only if it uses at most a
+        // quarter of that budget. That holds for the replies of a `Cache`, but not for those of a `Batch`, nor for the requests
+        // of either. So staying connected is not required with a `Batch`, or if stalled uploads fill the request budget.
         let has_room = budget >= AMPLE_BYTES
             && (stalled_bytes == 0 || count(&[Behavior::Batch, Behavior::StalledUpload]) == 0)
             && count(&[Behavior::Cache, Behavior::Batch]) < 2;

@@ -223,7 +223,8 @@ fn full_budget_delays_copies_but_not_values_and_then_stalled_clients_keep_a_quar
 #[test]
 fn stalled_lock_holders_and_then_small_charges_get_the_quarter_that_they_fit_into() {
     const LOCK: i32 = EPHEMERAL;
-    // The create flags and the number of copied values of each client, and the only one that stays connected.
+    // Each client is (flags of the znode that it creates, values in its unread reply). `kept` is the index of the only
+    // client that must stay connected.
     for (clients, kept) in [
         (vec![(0, 1), (0, 3), (0, 4), (LOCK, 2)], 3),
         (vec![(LOCK, 2), (LOCK, 3), (LOCK, 4), (LOCK, 1)], 3),

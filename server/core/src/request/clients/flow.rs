@@ -10,7 +10,8 @@
 //!   (`flow/admission.rs`).
 //! - **A stalled client gets more room,** because some clients read nothing while they send. If its socket is not read for
 //!   memory, its window opens, and then it may park more requests, each up to three quarters of the budget.
-//! - **Stalled clients pay, and then the largest charges,** if a budget stays full and a request needs it (`flow/eviction.rs`).
+//! - **Connections are reset** if a budget stays full and a request needs it: first stalled clients, then those that use the
+//!   most memory (`flow/eviction.rs`).
 //! - **The session stays alive** while the socket waits for the server, and while the client reads its replies.
 //! - **Writes to the socket pause** while the session's lease does not permit sending (`lease.rs`).
 //!

@@ -72,7 +72,8 @@ impl Clients {
         }
     }
 
-    /// Closes the connections that have stopped reading, and makes room in a budget that others wait for.
+    /// Resets the clients that have stopped reading their replies. If the memory budget for requests or replies stays full
+    /// while other clients wait for it, also resets connections that use that memory.
     pub(super) fn evict(&mut self, db: &Database, out: &mut Outputs) {
         let clock_ms = self.flow.clock_ms;
         let has_stopped = |id: &ConnId| {
@@ -128,11 +129,14 @@ impl Clients {
         }
     }
 
-    /// Resets connections to make room in a memory budget of `limit` bytes, which has been full for `full_ms`.
+    /// Resets connections to free memory in a budget of `limit` bytes, which has been full for `full_ms`.
     ///
-    /// Stalled clients keep a quarter of it, and those that do not fit go first. A client whose link is down for a moment
-    /// is stalled too. So that room goes first to lock holders, which a disconnect costs most, and then to small charges.
-    /// The others get a grace period inversely proportional to their share, so that many small readers can all finish.
+    /// Stalled clients may together keep a quarter of the budget, because a short network outage also looks like a stall.
+    /// That quarter is given to sessions with ephemeral znodes first, since a disconnect suspends their locks, and within each
+    /// group to the connections that use the least memory. All other stalled clients are reset.
+    ///
+    /// If the budget is still full, the connections that use the most memory are reset too. Each gets a grace period inversely
+    /// proportional to its share, so that many small readers can all finish.
     fn make_room(
         &mut self,
         db: &Database,
@@ -141,38 +145,40 @@ impl Clients {
         why: &'static str,
         out: &mut Outputs,
     ) {
-        let entry = |(id, account): (ConnId, &Account)| (charge(account), account.unsent.bytes, id);
+        let entry = |(id, account): (ConnId, &Account)| {
+            (
+                charge(account),
+                account.unsent.bytes,
+                id,
+                self.flow.is_stalled(account),
+            )
+        };
         let mut charges: Vec<_> = self.attended().map(entry).collect();
         let mut held: u64 = charges.iter().map(|(charge, ..)| charge).sum();
         if held < limit {
             return;
         }
-        let is_stalled = |id| {
-            self.conns
-                .get(&id)
-                .is_some_and(|conn| self.flow.is_stalled(&conn.account))
-        };
         let holds_lock = |id| {
             self.conns
                 .get(&id)
                 .is_some_and(|conn| db.owns_ephemerals(conn.session))
         };
-        charges.sort_by_cached_key(|&(charge, unsent, id)| (!holds_lock(id), charge, unsent));
+        charges.sort_by_cached_key(|&(charge, unsent, id, _)| (!holds_lock(id), charge, unsent));
         let (mut room, mut victims) = (limit / 4, Vec::new());
-        charges.retain(|&(charge, _, id)| {
-            let pays = is_stalled(id) && charge > room;
+        charges.retain(|&(charge, _, id, is_stalled)| {
+            let pays = is_stalled && charge > room;
             if pays {
                 held -= charge;
                 victims.push(id);
-            } else if is_stalled(id) {
+            } else if is_stalled {
                 room -= charge;
             }
             !pays
         });
-        // The log names only the first few.
+        // Reset the heaviest users of memory first, because the rate-limited log names only the first few disconnected clients.
         victims.reverse();
         charges.sort_unstable_by(|one, other| other.cmp(one));
-        for (charge, _, id) in charges {
+        for (charge, _, id, _) in charges {
             let is_due = charge.saturating_mul(full_ms) >= limit.saturating_mul(PATIENCE_MS / 2);
             if held >= limit && is_due {
                 held -= charge;
