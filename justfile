@@ -1,4 +1,4 @@
-# All jobs of the project. `./run` installs `just` if it is missing.
+# All jobs of the project. `./run` installs `just` and their other tools.
 
 set shell := ["bash", "-euo", "pipefail", "-c"]
 
@@ -18,8 +18,9 @@ export QUORATE_PLUGIN_BIN := debug / "kubectl-quorate"
 e2e := debug / "quorate-e2e"
 xtask := debug / "xtask"
 
-# Has a directory with the sources and binaries of each commit in e2e/released/commits.txt.
-export QUORATE_RELEASED := cache / "released"
+# Has the sources and binaries of the previous release.
+released_commit := trim(read("e2e/released/commits.txt"))
+export QUORATE_RELEASED := cache / "released" / released_commit
 
 # Selects the optimized binaries, for tests that measure or load the servers.
 optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_PLUGIN_BIN=" + release / "kubectl-quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
@@ -86,7 +87,9 @@ audit:
 # Check that the workspace compiles for another platform. zig is the C compiler.
 [group('builds')]
 cross triple="aarch64-apple-darwin":
-    export CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
+    rustup target add {{ triple }}
+    [ -x {{ cache }}/zig/bin/zig ] || micromamba create --yes --quiet --override-channels --channel conda-forge --prefix {{ cache }}/zig zig=0.15.2
+    export PATH="$PATH:{{ cache }}/zig/bin" CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
         ZIG_TARGET={{ replace(replace(triple, "apple-darwin", "macos"), "unknown-", "") }}; \
     cargo check --workspace --all-targets --keep-going --target {{ triple }}; \
     cargo check --workspace --test '*' --keep-going --target {{ triple }}
@@ -144,9 +147,6 @@ search runs="10000" *args: (_sim ("search --runs " + runs + " " + args))
 planner runs="500":
     QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} {{ exhaustive }} --lib ::random_walks_
 
-[private]
-alias walks := planner
-
 # Run the model of backups with SEEDS seeds, and measure their cost over DAYS simulated days.
 [group('tests of the simulators')]
 backup-model seeds="2000" days="400":
@@ -173,29 +173,20 @@ failpoints: && binaries
 build:
     {{ build }} --bin quorate --bin quorate-operator --bin kubectl-quorate --bin quorate-e2e --bin quorate-e2e-client
 
-[private]
-alias harness := build
-[private]
-alias plugin := build
+_released:
+    @[ -f {{ QUORATE_RELEASED }}/complete ] || just _build-release
 
-# The commits share a target directory. `tar -m` makes the sources newer than the previous commit's build.
-_build-release commit:
-    mkdir -p {{ QUORATE_RELEASED / commit }}
-    git archive {{ commit }} | tar -xm -C {{ QUORATE_RELEASED / commit }}
-    cp -r .cargo rust-toolchain.toml {{ QUORATE_RELEASED / commit }}
-    cd {{ QUORATE_RELEASED / commit }} && CARGO_TARGET_DIR=../target cargo build --locked {{ static }} \
+# `tar -m` makes the sources newer than the build of another commit in the same target directory.
+_build-release:
+    mkdir -p {{ QUORATE_RELEASED }}
+    git archive {{ released_commit }} | tar -xm -C {{ QUORATE_RELEASED }}
+    cd {{ QUORATE_RELEASED }} && CARGO_TARGET_DIR=../target cargo build --locked {{ static }} \
         --config .cargo/released.toml -p quorate-server -p quorate-operator
-    cp {{ QUORATE_RELEASED }}/target/{{ host }}/debug/quorate{,-operator} {{ QUORATE_RELEASED / commit }}
-    touch {{ QUORATE_RELEASED / commit }}/complete
+    cp {{ QUORATE_RELEASED }}/../target/{{ host }}/debug/quorate{,-operator} {{ QUORATE_RELEASED }}
+    touch {{ QUORATE_RELEASED }}/complete
 
-_released: (_build-releases "$(cat e2e/released/commits.txt)")
-
-_latest-release: (_build-releases "$(tail -n 1 e2e/released/commits.txt)")
-
-_build-releases commits:
-    @for commit in {{ commits }}; do \
-        [ -f {{ QUORATE_RELEASED }}/$commit/complete ] || just _build-release $commit; \
-    done
+_linux-targets:
+    rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-gnu
 
 _xtask:
     {{ build }} --bin xtask
@@ -249,16 +240,16 @@ images *args: _xtask
 
 # Build, push and sign a release for amd64 and arm64: just release --registry REGISTRY
 [group('releases')]
-release *args: _xtask
+release *args: _linux-targets _xtask
     {{ xtask }} release --out {{ target }}/downloads {{ args }}
 
 # Push a release to a registry on loopback, verify it, and install it on a cluster, under qemu and as a Debian package.
 [group('releases')]
-release-test: _programs (_as-root "the tests of a release" (nextest + " --test release --no-capture"))
+release-test: _linux-targets _programs (_as-root "the tests of a release" (nextest + " --test release --no-capture"))
 
 # Follow the manual for machines with three servers and Prometheus, in network namespaces.
 [group('releases')]
-machines-test: build _latest-release (_as-root "the tests of the manual for machines" (nextest + " --test machines --no-capture"))
+machines-test: build _released (_as-root "the tests of the manual for machines" (nextest + " --test machines --no-capture"))
 
 # Run each drop-in image's scripts and server in its root file system.
 [group('releases')]
@@ -312,7 +303,7 @@ demo-test: build (_as-root "the tests of the demo" ("xtask/tests/scripts/demo.sh
 
 # Run the checks on a cluster, their own or KUBECONFIG's; `--list` lists them, and their names select.
 [group('tests')]
-e2e *args: binaries build _latest-release (_checks optimized args)
+e2e *args: binaries build _released (_checks optimized args)
 
 # Run the checks on a cluster of the quick tier.
 [private]
@@ -361,6 +352,7 @@ killloop: (lab "killloop --servers 1 --kills 200") (lab "killloop --servers 3 --
 # Run the mutation tests of gamma.toml, and fail if a mutant survives: just mutants --re local/history
 [group('tests that take long')]
 mutants *args:
+    env -u CARGO_TARGET_DIR cargo install --locked --root {{ cache }}/environment cargo-gamma@0.4.0
     cargo fetch --locked
     mkdir -p {{ target }}/mutants
     ulimit -d 6000000; QUORATE_EXHAUSTIVE=1 QUORATE_PLANNER_RUNS=20 \

@@ -3032,8 +3032,8 @@ spec:
                     type: boolean
                   protectSessions:
                     description: |-
-                      Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers and
-                      those of earlier releases expire such sessions. Only `false` turns it off again.
+                      Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers
+                      expire such sessions. Only `false` turns it off again.
                     nullable: true
                     type: boolean
                 type: object

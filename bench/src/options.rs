@@ -93,7 +93,7 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
     /// Requests in flight per client [default: 1, flood: 50].
-    #[arg(long, alias = "under-way")]
+    #[arg(long)]
     pub in_flight: Option<usize>,
     /// Fixed request rate per second, regardless of replies [default: closed loop, steady, scale: 1000].
     #[arg(long)]

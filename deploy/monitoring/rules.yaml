@@ -268,7 +268,7 @@ groups:
       summary: The leader of {{ $labels.namespace }}/{{ $labels.ensemble }} could
         not transfer its leadership.
     expr: |
-      sum by (namespace, ensemble) (increase(zk_hand_overs_failed_total[1h])) > 0
+      sum by (namespace, ensemble) (increase(zk_leadership_transfers_failed_total[1h])) > 0
       unless on (namespace, ensemble)
         last_over_time(zke_operation_in_progress{operation=~"Stopped|Starting"}[1h])
     labels:

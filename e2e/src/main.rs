@@ -80,7 +80,6 @@ enum Job {
     /// Test all kinds of reconfigurations, with and without the loss of the leader.
     ReconfigMatrix(reconfig::Arguments),
     /// Test leadership transfers and killed leaders while clients write and watch.
-    #[command(alias = "handover")]
     Transfers(transfers::Plan),
     /// Test all memory limits of servers with little memory at once.
     Limits(limits::Plan),

@@ -19,8 +19,6 @@ pub(crate) struct ApiError<'a> {
     pub(crate) cause: Cause<'a>,
     /// Whether the namespace is being deleted and accepts no new objects.
     pub(crate) is_namespace_terminating: bool,
-    /// Whether the installed CRD does not declare one of the written fields.
-    pub(crate) has_undeclared_field: bool,
     /// Whether an admission webhook does not support dry runs.
     pub(crate) is_dry_run_unsupported: bool,
     /// Whether the admission policy that keeps old ZooKeeper servers stopped during a migration rejected the pod.
@@ -64,7 +62,6 @@ impl<'a> ApiError<'a> {
         Self {
             cause: parse_cause(status.code, text),
             is_namespace_terminating: causes.any(|cause| cause.reason == "NamespaceTerminating"),
-            has_undeclared_field: text.contains("field not declared in schema"),
             is_dry_run_unsupported: text.contains("does not support dry run"),
             is_denied_by_policy: text.contains(POLICY_MESSAGE),
             concerns_priority_class: text.contains("PriorityClass"),

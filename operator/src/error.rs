@@ -115,12 +115,6 @@ impl ReconcileError {
             .is_some_and(|status| [400, 403, 422].contains(&status.code))
     }
 
-    /// Whether the write failed because the installed CRD is too old to declare one of the written fields.
-    pub fn is_crd_outdated(&self) -> bool {
-        self.api_status()
-            .is_some_and(|status| ApiError::parse(status).has_undeclared_field)
-    }
-
     /// Whether the status may still be written after this error: there is no sign of a lost Lease, stale observations
     /// or a terminating namespace.
     pub fn allows_status_write(&self) -> bool {

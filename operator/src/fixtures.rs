@@ -286,7 +286,6 @@ pub(crate) fn voter(
             zxid_committed: Zxid::from_u64(0x1_0000_0005),
             disk_lag_txns: 0,
             disk_lag_ms: 0,
-            has_client_port: false,
             restored: None,
             migration: None,
             config: ReportedConfig {

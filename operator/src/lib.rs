@@ -9,7 +9,7 @@
 //! - `leadership`: leader election among operator replicas;
 //! - `calls`, `call_limit`, `read_retry`: names, timeouts and retries of API server requests;
 //! - `failpoints`: fault injection, in test builds only;
-//! - `health`, `metrics`, `traces`, `log_levels`, `log_targets`: probes and observability.
+//! - `health`, `metrics`, `traces`, `log_levels`: probes and observability.
 //!
 //! Several replicas may run, but only the Lease holder is active. Steps carry preconditions, so two active operators
 //! would not corrupt an ensemble, but they could take two disruptive steps at once.
@@ -29,7 +29,6 @@ pub mod key;
 mod label_tests;
 pub mod leadership;
 pub mod log_levels;
-pub mod log_targets;
 pub mod members;
 pub mod metrics;
 pub mod quantity;

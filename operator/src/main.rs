@@ -32,7 +32,7 @@ use quorate_operator::members::{HttpMembers, Members};
 use quorate_operator::metrics::Metrics;
 use quorate_operator::scope::{self, Scope};
 use quorate_operator::traces::{ReconcileTraces, TracedMembers};
-use quorate_operator::{key, log_levels, log_targets, read_retry};
+use quorate_operator::{key, log_levels, read_retry};
 use quorate_tracing_setup::traces::{Collector, Endpoint};
 use quorate_tracing_setup::{Levels, Log, LogFormat, Targets};
 use tokio::runtime::Handle;
@@ -276,7 +276,7 @@ fn start_log(json: bool) -> Log {
         true => LogFormat::Json,
         false => LogFormat::Text,
     };
-    Log::start(format, Targets::Shown, &Levels::info(), log_targets::MOVED)
+    Log::start(format, Targets::Shown, &Levels::info())
 }
 
 async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {

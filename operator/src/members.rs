@@ -8,6 +8,7 @@ mod credential;
 mod intercept;
 mod old;
 mod report;
+mod version;
 
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -28,8 +29,9 @@ pub(crate) use credential::digest_identity;
 pub use credential::{Credential, KEY_LEN, RootKey};
 pub use intercept::{Intercepted, Interceptor};
 pub use old::OldReport;
-pub use quorate_admin::commands::{BootstrapRequest, TargetInstance, VoteAction, VoteRequest};
+pub use quorate_admin::commands::{BootstrapRequest, VoteAction, VoteRequest};
 pub use report::{ConfigVersion, Learner, MemberReport, ReportedConfig, ReportedMigration};
+pub use version::{OLDEST_SUPPORTED, is_outdated};
 
 /// Timeout of a server status request: far above a round trip, and below the requeue interval.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,6 +67,9 @@ pub enum MemberCallError {
     /// The response body is not the expected JSON.
     #[error("the answer is not valid: {0}")]
     Parse(#[source] serde_json::Error),
+    /// The server runs this release, which is older than [`OLDEST_SUPPORTED`].
+    #[error("runs release {0}")]
+    Outdated(String),
     /// A failpoint injected an error.
     #[error("cannot create the request: {0}")]
     InvalidRequest(String),
@@ -208,7 +213,12 @@ impl Members for HttpMembers {
     }
 
     async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
-        get_json(SocketAddr::new(ip, BACKUP_PORT), Call::get(BACKUP_PATH)).await
+        let address = SocketAddr::new(ip, BACKUP_PORT);
+        parse_json(
+            &Call::get(BACKUP_PATH)
+                .send_to(address, STATUS_TIMEOUT)
+                .await?,
+        )
     }
 
     async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
@@ -327,14 +337,14 @@ fn admin(ip: IpAddr) -> SocketAddr {
 }
 
 async fn get_report(address: SocketAddr) -> Result<MemberReport, MemberCallError> {
-    get_json(address, Call::status()).await
+    let reply = Call::status().send_to(address, STATUS_TIMEOUT).await?;
+    match version::outdated_version(&reply) {
+        Some(version) => Err(MemberCallError::Outdated(version)),
+        None => parse_json(&reply),
+    }
 }
 
-async fn get_json<T: DeserializeOwned>(
-    address: SocketAddr,
-    call: Call,
-) -> Result<T, MemberCallError> {
-    let reply = call.send_to(address, STATUS_TIMEOUT).await?;
+fn parse_json<T: DeserializeOwned>(reply: &Reply) -> Result<T, MemberCallError> {
     if reply.status != StatusCode::OK {
         return Err(MemberCallError::Status(reply.status));
     }
@@ -451,6 +461,19 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn outdated_server_is_recognized_by_its_version_alone_also_while_it_loads() {
+        for status in ["200 OK", "503 Service Unavailable"] {
+            let page = r#"{"version":"0.3.0"}"#;
+            let answer = format!("HTTP/1.1 {status}\r\nconnection: close\r\n\r\n{page}");
+            let (_, report) = with_mock_server(&answer, get_report).await;
+            assert!(
+                matches!(&report, Err(MemberCallError::Outdated(version)) if version == "0.3.0"),
+                "{report:?}"
+            );
+        }
+    }
+
+    #[tokio::test]
     async fn truncated_failed_or_malformed_status_response_is_an_error() {
         let (_, cut) = with_mock_server(
             "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{",
@@ -499,7 +522,7 @@ mod tests {
         );
         let refusal = "HTTP/1.1 403 Forbidden\r\ncontent-length: 2\r\n\r\nno";
         let (_, outcome) = with_mock_server(refusal, async |address| {
-            let call = Call::post("/v1/form");
+            let call = Call::post("/v1/bootstrap");
             send_command(address, call, &credential, VOTE_COMMAND_TIMEOUT).await
         })
         .await;
@@ -509,7 +532,7 @@ mod tests {
         );
         let late = "HTTP/1.1 504 Gateway Timeout\r\ncontent-length: 0\r\n\r\n";
         let (_, outcome) = with_mock_server(late, async |address| {
-            let call = Call::post("/v1/form");
+            let call = Call::post("/v1/bootstrap");
             send_command(address, call, &credential, VOTE_COMMAND_TIMEOUT).await
         })
         .await;
@@ -547,7 +570,7 @@ mod tests {
                 stream.write_all(answer.as_bytes()).await.unwrap();
             }
         });
-        let call = Call::post("/v1/form");
+        let call = Call::post("/v1/bootstrap");
         let outcome = send_command(address, call, presented, VOTE_COMMAND_TIMEOUT).await;
         server.abort();
         (asked.load(Ordering::Relaxed), outcome)

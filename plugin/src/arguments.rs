@@ -242,7 +242,7 @@ pub struct AcceptLoss {
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
     /// Allow this site to start a new ensemble; run it once, in the first site only
-    #[command(name = "bootstrap", visible_alias = "found")]
+    #[command(name = "bootstrap")]
     Found(Found),
     /// After the loss of the sites that had the quorum, give all votes to this site; writes may be lost
     Promote(Promote),

@@ -81,9 +81,7 @@ fn format_status(name: &str, spec: &Wanted, report: &BackupPage) -> String {
     let rows = rows.map(|(title, value)| format!("  {}{value}\n", pad(title, 18)));
     let summary = match report.describe_gaps() {
         Some(gaps) => format!("the latest writes of {name} are in the backup, but it has {gaps}"),
-        None if report.gaps == Some(0) => format!("all writes of {name} are in the backup"),
-        // An agent of an earlier release does not report gaps.
-        None => format!("the latest writes of {name} are in the backup"),
+        None => format!("all writes of {name} are in the backup"),
     };
     format!("{summary}\n{}", rows.concat())
 }
@@ -132,11 +130,8 @@ all writes of orders are in the backup
             "the latest writes of orders are in the backup, but it has 2 gaps; in the newest, the period from \
              2026-03-01T11:00:00Z to 2026-03-01T11:20:00Z cannot be restored"
         );
-        let of_earlier_release = summary(json!({}));
-        assert_eq!(
-            of_earlier_release,
-            "the latest writes of orders are in the backup"
-        );
+        let whole = summary(json!({ "gaps": 0 }));
+        assert_eq!(whole, "all writes of orders are in the backup");
     }
 
     #[tokio::test]

@@ -40,12 +40,7 @@ impl Blocked {
         let blocker = report.blocker.as_ref()?;
         let forked = match blocker.reason.as_str() {
             BlockerPage::CONFLICT => blocker.zxid_forked,
-            BlockerPage::YIELDED => report
-                .forks
-                .iter()
-                .flatten()
-                .next_back()
-                .map(|fork| fork.zxid),
+            BlockerPage::YIELDED => report.forks.last().map(|fork| fork.zxid),
             _ => return None,
         };
         Some(Self {
@@ -263,7 +258,7 @@ mod tests {
                     zxid: Zxid::from_u64(zxid),
                     ..ForkPage::default()
                 };
-                report.forks = Some(vec![fork(0x1), fork(0x3)]);
+                report.forks = vec![fork(0x1), fork(0x3)];
                 report.blocker = Some(BlockerPage {
                     reason: (*reason).to_owned(),
                     zxid_forked: forked.map(Zxid::from_u64),

@@ -5,12 +5,13 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use quorate_admin::balance::{Balancer, LoadPage, Outcome, RECONNECT_TIME, Round};
 use quorate_crd::ZkEnsemble;
+use quorate_zkcli::columns;
 
 use crate::arguments::Rebalance;
 use crate::cluster::Cluster;
 use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
-use crate::text::{pad, sanitize};
+use crate::text::sanitize;
 use crate::{admin, pods};
 
 /// A Service and the names of the pods behind it.
@@ -143,27 +144,22 @@ fn groups(object: &ZkEnsemble, all: &[Pod], args: &Rebalance) -> Result<Vec<Grou
 /// Formats the connections of one Service. `surplus` is the expected number of closed connections of each server.
 fn table((service, pods): &Group, loads: &[LoadPage], surplus: Option<&[u64]>) -> String {
     let heading = format!("Service {}", sanitize(service));
-    let width = pods
-        .iter()
-        .map(|pod| pod.len() + 2)
-        .fold(heading.len(), usize::max);
+    let header = [&heading, "CONNECTIONS", "MOVABLE", "ABOUT TO CLOSE"].map(str::to_owned);
     let rows = pods
         .iter()
         .zip(loads)
         .enumerate()
         .map(|(index, (pod, load))| {
             let closed = surplus.and_then(|surplus| surplus.get(index)).unwrap_or(&0);
-            let pod = pad(&format!("  {}", sanitize(pod)), width);
-            format!(
-                "{pod}  {:>11}  {:>7}  {closed:>14}\n",
-                load.connections, load.movable
-            )
+            let pod = format!("  {}", sanitize(pod));
+            [
+                pod,
+                load.connections.to_string(),
+                load.movable.to_string(),
+                closed.to_string(),
+            ]
         });
-    let heading = format!(
-        "{}  CONNECTIONS  MOVABLE  ABOUT TO CLOSE\n",
-        pad(&heading, width)
-    );
-    [heading].into_iter().chain(rows).collect()
+    columns::align(std::iter::once(header).chain(rows), &[1, 2, 3]).join("\n") + "\n"
 }
 
 #[cfg(test)]

@@ -4,12 +4,13 @@
 use kube::Api;
 use quorate_admin::tenant::{RegisteredRoot, Registry};
 use quorate_crd::{ZkEnsemble, ZkTenant};
+use quorate_zkcli::columns;
 
 use crate::arguments::Tenants;
 use crate::cluster::Cluster;
 use crate::exec;
 use crate::failure::Failure;
-use crate::text::{display_width, pad, sanitize};
+use crate::text::sanitize;
 
 /// The state of a registered root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,25 +133,8 @@ fn table(roots: &[(RegisteredRoot, State)]) -> String {
         [&entry.root, &entry.tenant, &entry.user, state.text()].map(sanitize)
     };
     let header = ["ROOT", "TENANT", "USER", "STATE"].map(str::to_owned);
-    let rows: Vec<[String; 4]> = std::iter::once(header)
-        .chain(roots.iter().map(row))
-        .collect();
-    let width = |column| {
-        rows.iter()
-            .filter_map(|row| row.get(column))
-            .map(|cell: &String| display_width(cell))
-            .max()
-    };
-    let widths = [0, 1, 2, 3].map(|column| width(column).unwrap_or(0));
-    let line = |row: &[String; 4]| {
-        let cells: Vec<String> = row
-            .iter()
-            .zip(widths)
-            .map(|(cell, width)| pad(cell, width))
-            .collect();
-        cells.join("  ").trim_end().to_owned() + "\n"
-    };
-    rows.iter().map(line).collect()
+    let rows = std::iter::once(header).chain(roots.iter().map(row));
+    columns::align(rows, &[]).join("\n") + "\n"
 }
 
 #[cfg(test)]

@@ -44,9 +44,5 @@ pub fn lock(name: &str) -> Result<File> {
 /// Returns a cache key: the first six bytes of a content digest, in hexadecimal.
 #[must_use]
 pub fn key(digest: &[u8]) -> String {
-    digest
-        .iter()
-        .take(6)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(digest.get(..6).unwrap_or(digest))
 }

@@ -157,10 +157,7 @@ fn tar(files: &[(&str, u32, &[u8])]) -> Result<Vec<u8>> {
 
 /// The SHA-256 digest in hexadecimal.
 pub fn hex(content: &[u8]) -> String {
-    Sha256::digest(content)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(Sha256::digest(content))
 }
 
 /// Whether `file` is a dynamically linked 64-bit ELF file, which means that it has a `PT_INTERP` program header.

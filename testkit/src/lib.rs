@@ -8,7 +8,7 @@
 //! | certificates | [`pki`], [`tls_files`] |
 //! | a Kubernetes cluster on one Linux machine | [`cluster`], [`image`] |
 //! | external programs | [`shell`], [`tools`], [`cache`], [`linux`], [`progress`] |
-//! | builds of the released commits | [`released`] |
+//! | the build of the previous release | [`released`] |
 //! | the commands in the documentation | [`docs`] |
 //!
 //! The crate contains no tests of the product, and depends on neither a Kubernetes client nor a browser driver.

@@ -73,15 +73,22 @@ impl Tools {
     }
 }
 
-/// Returns the path of kubectl: the cached copy, or else the program on the `PATH`.
+/// Returns the path of kubectl, after installing it if necessary.
 ///
 /// # Errors
-/// Fails if kubectl is not installed.
+/// Fails if the installation fails.
 pub fn kubectl() -> Result<PathBuf> {
+    clients::install(&Progress::default())?;
     clients::locate("kubectl")
-        .ok()
-        .or_else(|| shell::find("kubectl"))
-        .context("no kubectl; `quorate-e2e deps` brings one")
+}
+
+/// Returns the path of a program of `.ci/environment.yml`, which `./run` puts on the `PATH`.
+///
+/// # Errors
+/// Fails if the program is not on the `PATH`.
+pub fn of_run(program: &str) -> Result<PathBuf> {
+    shell::find(program)
+        .with_context(|| format!("no {program} on the PATH; use ./run, which installs it"))
 }
 
 fn bin_directory() -> Result<PathBuf> {

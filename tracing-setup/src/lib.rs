@@ -2,11 +2,9 @@
 
 mod levels;
 mod log;
-mod moved;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod traces;
 
 pub use levels::{Levels, ParseLevelsError};
 pub use log::{ActiveLevels, LevelSource, Log, LogFormat, Targets};
-pub use moved::MovedModules;

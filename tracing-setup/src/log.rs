@@ -12,7 +12,6 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 use crate::levels::Levels;
-use crate::moved::MovedModules;
 
 /// The environment variable that sets the log levels at startup.
 const VARIABLE: &str = "RUST_LOG";
@@ -78,7 +77,6 @@ struct Inner {
     format: LogFormat,
     /// The level directives at startup.
     start: String,
-    moved: MovedModules,
     filter: reload::Handle<EnvFilter, Registry>,
     overrides: Mutex<LevelOverrides>,
 }
@@ -100,12 +98,7 @@ struct TemporaryOverride {
 impl Log {
     /// Installs the global log subscriber, so it must be called only once. `RUST_LOG` takes precedence over `default`.
     #[must_use]
-    pub fn start(
-        format: LogFormat,
-        targets: Targets,
-        default: &Levels,
-        moved: MovedModules,
-    ) -> Self {
+    pub fn start(format: LogFormat, targets: Targets, default: &Levels) -> Self {
         let wanted = std::env::var(VARIABLE).unwrap_or_default();
         let parsed = EnvFilter::builder().parse(&wanted);
         let (start, refused) = match parsed {
@@ -113,7 +106,7 @@ impl Log {
             Ok(_) => (wanted, None),
             Err(e) => (default.to_string(), Some(e)),
         };
-        let (log, filter) = Self::new(format, start, moved);
+        let (log, filter) = Self::new(format, start);
         let lines = fmt::layer().with_writer(std::io::stderr);
         let lines = match format {
             LogFormat::Text => lines
@@ -132,17 +125,12 @@ impl Log {
         log
     }
 
-    fn new(
-        format: LogFormat,
-        start: String,
-        moved: MovedModules,
-    ) -> (Self, reload::Layer<EnvFilter, Registry>) {
-        let (layer, filter) = reload::Layer::new(build_filter(&start, moved));
+    fn new(format: LogFormat, start: String) -> (Self, reload::Layer<EnvFilter, Registry>) {
+        let (layer, filter) = reload::Layer::new(EnvFilter::builder().parse_lossy(&start));
         let wishes = Mutex::default();
         let inner = Inner {
             format,
             start,
-            moved,
             filter,
             overrides: wishes,
         };
@@ -153,7 +141,7 @@ impl Log {
     #[must_use]
     pub fn detached() -> Self {
         let levels = Levels::info().to_string();
-        Self::new(LogFormat::Text, levels, MovedModules::default()).0
+        Self::new(LogFormat::Text, levels).0
     }
 
     /// Returns the log's output format.
@@ -245,17 +233,12 @@ impl Log {
 
     fn apply(&self, wishes: &LevelOverrides) {
         let ActiveLevels { levels, source, .. } = self.resolve(wishes);
-        let filter = build_filter(&levels, self.0.moved);
+        let filter = EnvFilter::builder().parse_lossy(&levels);
         info!("log levels ({}): {levels}", source.name());
         if let Err(e) = self.0.filter.reload(filter) {
             warn!("cannot change the log levels: {e}");
         }
     }
-}
-
-/// Builds an `EnvFilter` from validated directives, translating the old paths of moved modules.
-fn build_filter(directives: &str, moved: MovedModules) -> EnvFilter {
-    EnvFilter::builder().parse_lossy(moved.translate(directives))
 }
 
 #[cfg(test)]
@@ -291,29 +274,13 @@ mod tests {
 
     /// Runs `act` against a log with the initial levels `start`, and returns the captured output.
     fn lines_of(start: &str, act: impl FnOnce(&Log)) -> Lines {
-        let moved = MovedModules(&[("old", "current")]);
-        let (log, filter) = Log::new(LogFormat::Text, start.to_owned(), moved);
+        let (log, filter) = Log::new(LogFormat::Text, start.to_owned());
         let lines = Lines::default();
         let sink = lines.clone();
         let writer = fmt::layer().with_writer(move || sink.clone());
         let subscriber = tracing_subscriber::registry().with(filter).with(writer);
         tracing::subscriber::with_default(subscriber, || act(&log));
         lines
-    }
-
-    #[test]
-    fn log_level_set_for_a_former_module_path_applies_to_the_renamed_module() {
-        let lines = lines_of("error,old=warn", |log| {
-            tracing::warn!(target: "current", "first");
-            tracing::info!(target: "current", "second");
-            log.set_configured(Some(levels("error,old=info")));
-            tracing::info!(target: "current", "third");
-            let number = log.start_override(levels("error,old=debug"), Duration::from_mins(1));
-            tracing::debug!(target: "current", "fourth");
-            log.end_override(number);
-        });
-        let seen = ["first", "second", "third", "fourth"].map(|word| lines.has(word));
-        assert_eq!(seen, [true, false, true, true]);
     }
 
     #[test]

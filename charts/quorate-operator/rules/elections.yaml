@@ -82,7 +82,7 @@ groups:
 
       - alert: ZkHandOverFailed
         expr: |
-          sum by (namespace, ensemble) (increase(zk_hand_overs_failed_total[$(leadershipTransferFailed.window)])) > 0
+          sum by (namespace, ensemble) (increase(zk_leadership_transfers_failed_total[$(leadershipTransferFailed.window)])) > 0
           $(unlessStopped $(leadershipTransferFailed.window))
         labels:
           severity: info

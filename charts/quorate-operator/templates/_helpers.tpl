@@ -15,8 +15,8 @@ of nameOverride: ensembles with a NetworkPolicy let operators in by it.
 
 {{/* The account that operators are; one that somebody else made, or the namespace's own, where none is to be made. */}}
 {{- define "quorate-operator.serviceAccountName" -}}
-{{- $account := .Values.serviceAccount | default dict -}}
-{{- $account.name | default (ternary (include "quorate-operator.fullname" .) "default" (dig "create" true $account)) -}}
+{{- $account := .Values.serviceAccount -}}
+{{- $account.name | default (ternary (include "quorate-operator.fullname" .) "default" $account.create) -}}
 {{- end -}}
 
 {{/*
@@ -79,29 +79,15 @@ are disabled, and each alert with the address of its page.
 */}}
 {{- define "quorate-operator.rules" -}}
 {{- $rules := .Values.monitoring.rules -}}
-{{- /* `helm upgrade --reuse-values` carries over the default of older charts. */ -}}
-{{- $runbooks := $rules.runbookBaseUrl | default "docs/runbooks" | trimPrefix "https://quorate.dev/" | trimSuffix "/" -}}
+{{- $runbooks := $rules.runbookBaseUrl | default "docs/runbooks" | trimSuffix "/" -}}
 {{- $names := list -}}
 {{- $groups := list -}}
 {{- range $path, $_ := .Files.Glob "rules/*.yaml" -}}
 {{- $text := $.Files.Get $path -}}
-{{- /* The deprecated name applies unless the current one differs from its default. */ -}}
-{{- if eq (dig "leadershipTransferFailed" "window" "1h" $rules.thresholds) "1h" -}}
-{{- $text = replace "$(leadershipTransferFailed.window)" (dig "handOverFailed" "window" "1h" $rules.thresholds) $text -}}
-{{- end -}}
 {{- range $alert, $thresholds := $rules.thresholds -}}
 {{- range $name, $value := $thresholds -}}
 {{- $text = replace (printf "$(%s.%s)" $alert $name) (toString $value) $text -}}
 {{- end -}}
-{{- end -}}
-{{- /* `helm upgrade --reuse-values` from an older chart lacks these thresholds. */ -}}
-{{- range $name, $value := dict
-  "siteUnreachable.for" "10m" "siteLagging.for" "10m" "siteFenced.for" "5m" "siteLeaseStuck.for" "15m"
-  "memberBlocked.for" "1m" "dataSetAside.for" "1h" "tenantQuotaLow.ratio" "0.8" "tenantQuotaLow.for" "5m"
-  "tenantNotReady.for" "15m"
-  "capacityLow.ratio" "0.8" "capacityLow.seconds" "86400" "capacityLow.for" "30m" "capacityLow.criticalRatio" "0.95"
-  "capacityLow.criticalSeconds" "900" "capacityLow.predictFromRatio" "0.25" "nodeToleranceLost.for" "15m" -}}
-{{- $text = replace (printf "$(%s)" $name) $value $text -}}
 {{- end -}}
 {{- $text = include "quorate-operator.unlessStopped" $text -}}
 {{- range $group := (fromYaml $text).groups -}}

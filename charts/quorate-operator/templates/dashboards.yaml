@@ -1,4 +1,4 @@
-{{- if ((.Values.monitoring).dashboards).enabled }}
+{{- if .Values.monitoring.dashboards.enabled }}
 {{- range $path, $_ := .Files.Glob "dashboards/*.json" }}
 ---
 apiVersion: v1

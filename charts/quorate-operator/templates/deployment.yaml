@@ -20,9 +20,9 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- if or .Values.podAnnotations (.Values.traces).ca }}
+      {{- if or .Values.podAnnotations .Values.traces.ca }}
       annotations:
-        {{- with (.Values.traces).ca }}
+        {{- with .Values.traces.ca }}
         # The file is read at the start only.
         quorate.dev/traces-ca: {{ sha256sum . | quote }}
         {{- end }}
@@ -66,11 +66,11 @@ spec:
             - name: QUORATE_NAMESPACES
               value: {{ join "," . | quote }}
             {{- end }}
-            {{- with (.Values.certificates).allowedIssuers }}
+            {{- with .Values.certificates.allowedIssuers }}
             - name: QUORATE_ALLOWED_ISSUERS
               value: {{ join "," . | quote }}
             {{- end }}
-            {{- with (.Values.certificates).allowedHostNames }}
+            {{- with .Values.certificates.allowedHostNames }}
             - name: QUORATE_ALLOWED_HOST_NAMES
               value: {{ join "," . | quote }}
             {{- end }}
@@ -78,11 +78,11 @@ spec:
             - name: QUORATE_ASSIGNED_IDS
               value: "true"
             {{- end }}
-            {{- with (.Values.pods).allow }}
+            {{- with .Values.pods.allow }}
             - name: QUORATE_POD_PERMISSIONS
               value: {{ join "," . | quote }}
             {{- end }}
-            {{- with (.Values.pods).allowedServiceAccounts }}
+            {{- with .Values.pods.allowedServiceAccounts }}
             - name: QUORATE_ALLOWED_SERVICE_ACCOUNTS
               value: {{ join "," . | quote }}
             {{- end }}
@@ -96,11 +96,11 @@ spec:
               value: {{ .Values.log.json | quote }}
             - name: QUORATE_LOG_LEVEL_FILE
               value: /etc/quorate/log/level
-            {{- with (.Values.traces).endpoint }}
+            {{- with .Values.traces.endpoint }}
             - name: QUORATE_TRACES_ENDPOINT
               value: {{ . | quote }}
             {{- end }}
-            {{- if (.Values.traces).ca }}
+            {{- if .Values.traces.ca }}
             - name: QUORATE_TRACES_CA_FILE
               value: /etc/quorate/traces/ca.crt
             {{- end }}
@@ -122,7 +122,7 @@ spec:
             - name: log
               mountPath: /etc/quorate/log
               readOnly: true
-            {{- if (.Values.traces).ca }}
+            {{- if .Values.traces.ca }}
             - name: traces
               mountPath: /etc/quorate/traces
               readOnly: true
@@ -141,7 +141,7 @@ spec:
         - name: log
           configMap:
             name: {{ include "quorate-operator.fullname" . }}-log
-        {{- if (.Values.traces).ca }}
+        {{- if .Values.traces.ca }}
         - name: traces
           configMap:
             name: {{ include "quorate-operator.fullname" . }}-traces

@@ -1,4 +1,4 @@
-{{- if dig "enabled" true (.Values.migrationPolicy | default dict) }}
+{{- if .Values.migrationPolicy.enabled }}
 # Two servers with one id could elect two leaders. So the pod of an old server whose vote has moved cannot be created,
 # whoever scales its StatefulSet. Neither can further pods of that set, which could form a quorum of their own. The
 # operator tests this policy with a dry run of the pod SET-fence-probe, and looks for the message.

@@ -1,5 +1,4 @@
-{{- $rbac := .Values.rbac | default dict }}
-{{- if dig "aggregate" true $rbac }}
+{{- if .Values.rbac.aggregate }}
 # The rights on ensembles and tenants that come with the roles view, edit and admin of Kubernetes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

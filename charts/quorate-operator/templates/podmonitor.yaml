@@ -1,4 +1,4 @@
-{{- if ((.Values.monitoring).podMonitor).enabled }}
+{{- if .Values.monitoring.podMonitor.enabled }}
 # The servers of all ensembles. Their metrics do not name the ensemble: the label of the pod does.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

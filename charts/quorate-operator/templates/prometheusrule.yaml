@@ -1,4 +1,4 @@
-{{- if ((.Values.monitoring).rules).enabled }}
+{{- if .Values.monitoring.rules.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -1,4 +1,4 @@
-{{- if dig "enabled" true (.Values.migrationPolicy | default dict) }}
+{{- if .Values.migrationPolicy.enabled }}
 # These rules only warn. A site that is lost, or whose whole ensemble is being removed, must stay deletable, and the
 # provider's annotation may already make a load balancer private.
 apiVersion: admissionregistration.k8s.io/v1

@@ -160,7 +160,7 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     if !long.iter().all(|check| needs_no_more(check.name)) {
         debian::prometheus(progress)?;
         apache::release_jars(apache::OLD_VERSION)?;
-        conda::MINIO.program()?;
+        conda::MINIO.install()?;
         programs::locking(progress)?;
     }
     programs::bring()?;

@@ -131,11 +131,15 @@ pub(super) fn remove_scoped(kubectl: &Kubectl, namespace: &str) -> Result<()> {
     Ok(())
 }
 
-/// Upgrades the operator to `chart` with `--reuse-values`, and waits until it is ready.
+/// Upgrades the operator to `chart` with the flag of the manual, and waits until it is ready.
 pub(super) fn upgrade(kubectl: &Kubectl, chart: &Path) -> Result<()> {
     helm(kubectl, |command| {
         command.args(["upgrade", "quorate"]).arg(chart);
-        command.args(["--namespace", OPERATOR_NAMESPACE, "--reuse-values"]);
+        command.args([
+            "--namespace",
+            OPERATOR_NAMESPACE,
+            "--reset-then-reuse-values",
+        ]);
         command.args(WAIT);
     })?;
     Ok(())
@@ -217,10 +221,7 @@ pub(super) fn remove(kubectl: &Kubectl) -> Result<()> {
 
 /// Runs Helm with these arguments, and returns what it printed.
 pub(super) fn helm(kubectl: &Kubectl, arguments: impl FnOnce(&mut Command)) -> Result<String> {
-    let program = clients::locate("helm")
-        .ok()
-        .or_else(|| shell::find("helm"))
-        .context("no helm; `quorate-e2e deps` brings one")?;
+    let program = clients::helm(&Progress::default())?;
     let mut command = Command::new(program);
     arguments(&mut command);
     command

@@ -128,7 +128,7 @@ impl S3 {
     fn run(&mut self, password: &str) -> Result<()> {
         self.process = None;
         let home = self.home.path();
-        let mut command = Command::new(conda::MINIO.program()?);
+        let mut command = Command::new(conda::MINIO.install()?);
         command
             .args([
                 "server",

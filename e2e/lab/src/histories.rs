@@ -50,7 +50,10 @@ const ANSWERS_LIMIT: Duration = Duration::from_secs(30);
 const CLIENT_LIMITS: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(8)];
 
 /// The settings that keep client connections open during an election, and that enable leadership transfer.
-const HOLD: [&str; 2] = ["quorate.hold.timeMaxMs=5000", "quorate.handOver=true"];
+const HOLD: [&str; 2] = [
+    "quorate.hold.timeMaxMs=5000",
+    "quorate.leadershipTransfer=true",
+];
 
 /// Command-line options of the linearizability tests.
 #[derive(Debug, Clone, Args)]

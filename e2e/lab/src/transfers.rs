@@ -123,7 +123,10 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
 }
 
 fn settings(plan: &Plan) -> Settings {
-    let keys = ["quorate.handOver=false", "quorate.hold.timeMaxMs=0"];
+    let keys = [
+        "quorate.leadershipTransfer=false",
+        "quorate.hold.timeMaxMs=0",
+    ];
     Settings {
         extra: match plan.off {
             true => keys.map(str::to_owned).to_vec(),

@@ -4,7 +4,7 @@ tests:
   - name: a leadership transfer fails
     interval: 30s
     input_series:
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: 0x5 1x200}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: 0x5 1x200}
     alert_rule_test:
       - eval_time: 2m
         alertname: ZkHandOverFailed
@@ -23,8 +23,8 @@ tests:
   - name: every leadership transfer succeeds
     interval: 30s
     input_series:
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: '0x60'}
-      - {series: 'zk_hand_overs_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: 0+1x60}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: '0x60'}
+      - {series: 'zk_leadership_transfers_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: 0+1x60}
     alert_rule_test:
       - eval_time: 20m
         alertname: ZkHandOverFailed

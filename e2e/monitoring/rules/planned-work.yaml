@@ -267,12 +267,12 @@ tests:
       - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.2.2:8080",le="0.01"}', values: '_x113 0+300x7'}
       - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.2.2:8080",le="0.1"}', values: '_x113 0+300x7'}
       - {series: 'zk_fsync_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.2.2:8080",le="0.5"}', values: '_x113 0+300x7'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: '0x22 stale'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.1.1:8080"}', values: '_x27 0x76 stale'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.2.1:8080"}', values: '_x108 0x12'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.0.2:8080"}', values: '0x27 stale'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.1.2:8080"}', values: '_x32 0x76 stale'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.2.2:8080"}', values: '_x113 0x7'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080"}', values: '0x22 stale'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.1.1:8080"}', values: '_x27 0x76 stale'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.2.1:8080"}', values: '_x108 0x12'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.0.2:8080"}', values: '0x27 stale'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.1.2:8080"}', values: '_x32 0x76 stale'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="10.0.2.2:8080"}', values: '_x113 0x7'}
       - {series: 'zk_limit_reached_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080",limit="hold_time"}', values: '0x22 stale'}
       - {series: 'zk_limit_reached_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.1.1:8080",limit="hold_time"}', values: '_x27 0x5 2x70 stale'}
       - {series: 'zk_limit_reached_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.2.1:8080",limit="hold_time"}', values: '_x108 0x5 2x6'}

@@ -35,7 +35,7 @@ tests:
       - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="10"}', values: '0x4 1 stale'}
       - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="+Inf"}', values: '0x4 1 stale'}
       - {series: 'zk_epoch{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '1x4 4 stale'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '0x4 1 stale'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '0x4 1 stale'}
       - {series: 'zk_disk_step_downs_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '0x4 1 stale'}
     promql_expr_test:
       - expr: group by (alertname) (count_over_time(ALERTS{alertstate="firing",ensemble="orders"}[1d]))
@@ -158,7 +158,7 @@ tests:
       - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="10"}', values: '_x20 0+1x100'}
       - {series: 'zk_election_duration_seconds_bucket{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",le="+Inf"}', values: '_x20 0+1x100'}
       - {series: 'zk_epoch{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 1+1x100'}
-      - {series: 'zk_hand_overs_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0+1x100'}
+      - {series: 'zk_leadership_transfers_failed_total{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="0"}', values: '_x20 0+1x100'}
       - {series: 'zk_blocked{namespace="shop",ensemble="orders",pod="orders-voter-1",instance="1",reason="conflict"}', values: '_x20 1x100'}
       - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",member="3",role="voter"}', values: '_x20 60x100'}
       - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",member="32",role="observer"}', values: '_x20 60x100'}

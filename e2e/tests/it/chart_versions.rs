@@ -1,4 +1,4 @@
-//! Tests that an upgrade from each release changes the versions of the charts and their images.
+//! Tests that an upgrade from the previous release changes the versions of the charts and their images.
 
 use std::fs;
 use std::path::Path;
@@ -15,18 +15,17 @@ fn chart_versions(root: &Path, chart: &str) -> Result<[Value; 2]> {
     Ok([field("version")?, field("appVersion")?])
 }
 
-/// `appVersion` is the default image tag. If it equaled that of an earlier release, `helm upgrade` from that
+/// `appVersion` is the default image tag. If it equaled that of the previous release, `helm upgrade` from that
 /// release would replace no pod.
 #[test]
-fn charts_and_their_default_images_have_other_versions_than_in_each_release() -> Result<()> {
+fn charts_and_their_default_images_have_other_versions_than_in_the_previous_release() -> Result<()>
+{
     for chart in ["quorate-operator", "quorate-ensemble"] {
         let [version, tag] = chart_versions(&docs::root(), chart)?;
         assert_eq!(tag, env!("CARGO_PKG_VERSION"), "{chart}");
-        for release in released::all()? {
-            let [old_version, old_tag] = chart_versions(&release.directory, chart)?;
-            assert_ne!(version, old_version, "{chart} of {}", release.commit);
-            assert_ne!(tag, old_tag, "{chart} of {}", release.commit);
-        }
+        let [old_version, old_tag] = chart_versions(&released::directory()?, chart)?;
+        assert_ne!(version, old_version, "{chart}");
+        assert_ne!(tag, old_tag, "{chart}");
     }
     Ok(())
 }

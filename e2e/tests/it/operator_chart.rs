@@ -114,22 +114,3 @@ fn ensemble_permissions_aggregate_to_view_edit_and_admin_roles() -> Result<()> {
     ensure!(!without.concat().contains("aggregate-to"));
     Ok(())
 }
-
-/// `helm upgrade --reuse-values` passes the values of an older chart, which lack the newer keys.
-#[test]
-fn values_of_older_chart_render_same_manifests_as_defaults() -> Result<()> {
-    let newer = [
-        "serviceAccount",
-        "rbac",
-        "podLabels",
-        "podAnnotations",
-        "extraEnv",
-        "nameOverride",
-        "fullnameOverride",
-        "image.digest",
-        "serverImage.digest",
-    ];
-    let none: Vec<String> = newer.iter().map(|name| format!("{name}=null")).collect();
-    assert_eq!(manifests(&["--set", &none.join(",")])?, manifests(&[])?);
-    Ok(())
-}

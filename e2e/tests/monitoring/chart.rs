@@ -34,35 +34,6 @@ fn default_render_has_no_prometheus_operator_or_grafana_resources() {
     }
 }
 
-/// `helm upgrade --reuse-values` passes the previous release's values, which lack the newer keys. The chart must still render.
-#[test]
-fn chart_renders_with_reused_values_of_older_release() {
-    let newer = "replicas=null,watchNamespaces=null,traces=null,monitoring=null,certificates=null";
-    let rendered = render(helm(), &["--set", newer]).unwrap();
-    assert!(rendered.contains("kind: Deployment"));
-    let rules = |set: &str| {
-        render(
-            helm(),
-            &["--set=monitoring.rules.enabled=true", "--set", set],
-        )
-        .unwrap()
-    };
-    let newer = [
-        "siteUnreachable",
-        "siteLagging",
-        "siteFenced",
-        "siteLeaseStuck",
-        "memberBlocked",
-        "capacityLow",
-        "dataSetAside",
-        "tenantQuotaLow",
-        "tenantNotReady",
-        "nodeToleranceLost",
-    ];
-    let newer = newer.map(|alert| format!("monitoring.rules.thresholds.{alert}=null"));
-    assert!(rules(&newer.join(",")) == rules("monitoring.rules.enabled=true"));
-}
-
 #[test]
 fn schema_rejects_unknown_or_malformed_values() {
     let cases = [
@@ -148,19 +119,12 @@ fn rule_thresholds_labels_and_runbook_urls_follow_chart_values() {
         "_since_last) > 5000000\n",
     );
     contains("monitoring.rules.thresholds.quorumLost.for=3m", "for: 3m\n");
-    let released = "monitoring.rules.thresholds.handOverFailed.window=2h";
     let current = "monitoring.rules.thresholds.leadershipTransferFailed.window=3h";
-    contains(released, "_failed_total[2h]");
     contains(current, "_failed_total[3h]");
-    contains(&format!("{released},{current}"), "_failed_total[3h]");
     contains("monitoring.rules.labels.team=a", "    team: a\nspec:");
     contains(
         "monitoring.rules.runbookBaseUrl=https://w.example/r/",
         "runbook_url: https://w.example/r/ZkNoLeader.md\n",
-    );
-    contains(
-        "monitoring.rules.runbookBaseUrl=https://quorate.dev/docs/runbooks",
-        "runbook_url: docs/runbooks/ZkNoLeader.md\n",
     );
     let without = rules("monitoring.rules.disabled={ZkFsyncSlow}");
     assert!(!without.contains("ZkFsyncSlow") && without.contains("ZkDiskWillFill"));

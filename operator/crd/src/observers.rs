@@ -34,7 +34,7 @@ pub fn observer_set_name(ensemble: &str, zone: &str) -> String {
         return format!("{ensemble}-observer-{zone}");
     }
     let digest = Sha256::digest(zone);
-    let hash: String = digest.iter().take(3).map(|b| format!("{b:02x}")).collect();
+    let hash = hex::encode(digest.split_at(3).0);
     let cut = (label.len() + 1 + hash.len()).saturating_sub(room);
     let end = label.get(cut..).unwrap_or_default().trim_start_matches('-');
     format!("{ensemble}-observer-{end}-{hash}")

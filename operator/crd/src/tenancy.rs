@@ -26,8 +26,8 @@ pub struct Tenancy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protect_root: bool,
 
-    /// Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers and
-    /// those of earlier releases expire such sessions. Only `false` turns it off again.
+    /// Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers
+    /// expire such sessions. Only `false` turns it off again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protect_sessions: Option<bool>,
 }

@@ -105,9 +105,7 @@ fn evaluate_gaps(
 ) -> (ConditionStatus, Reason, String) {
     let message = match report.describe_gaps() {
         Some(gaps) => format!("{url} has the latest writes, but has {gaps}"),
-        None if report.gaps == Some(0) => format!("all writes are in {url}"),
-        // An agent of an earlier release does not report gaps.
-        None => format!("{url} has the latest writes"),
+        None => format!("all writes are in {url}"),
     };
     let is_new = |gap: BackupGap| now.as_second() - gap.found_at.as_second() < NEW_GAP_S;
     match report.last_gap.is_some_and(is_new) {

@@ -38,8 +38,6 @@ use quorate_admin::BackupPage;
 use quorate_crd::ZkEnsemble;
 
 pub use self::containers::Fault;
-#[cfg(test)]
-pub(super) use self::containers::foreign_ensemble_id;
 pub use self::exposure::{ClientPort, Exposure};
 use self::objects::{list, other_objects, server_sets};
 pub use self::old::{OldEnsemble, OldPod, OldSet};
@@ -71,7 +69,7 @@ use super::validate::observers::ObserverGroup;
 use super::validate::tls::CertificateSource;
 use super::validate::volumes::VolumeSpec;
 use crate::error::{ApiResultExt, ReconcileError};
-use crate::members::{MemberReport, Members};
+use crate::members::{MemberCallError, MemberReport, Members};
 pub(super) use pods::Addresses;
 
 /// Well-known zone label of nodes. Newer Kubernetes versions also copy it to pods.
@@ -120,6 +118,8 @@ pub struct Observed {
     pub certificates: Option<Certificates>,
     /// The addresses and ports at which the existing Services are exposed, by Service name.
     pub services: BTreeMap<String, Exposure>,
+    /// The version of each server that is too old for this operator, by its pod.
+    pub outdated_servers: BTreeMap<String, String>,
     /// Objects of the ensemble that the spec no longer needs.
     pub to_prune: Vec<Prunable>,
     /// The `resourceVersion` of each owned object, keyed by "Kind name". Writes are conditional on these versions.
@@ -343,13 +343,14 @@ async fn add_zones_and_reports<M: Members>(
     members: &M,
     observed: &mut Observed,
 ) -> Result<(), ReconcileError> {
-    let (zones, reports, backup) = futures::join!(
+    let (zones, (reports, outdated), backup) = futures::join!(
         zones_of_nodes(client, observed),
         fetch_reports(members, observed),
         fetch_backup_report(members, observed)
     );
     let zones = zones?;
     observed.backup.report = backup;
+    observed.outdated_servers = outdated;
     for (id, server) in observed.all_pods_mut() {
         if server.zone.is_none() {
             let node = server.node.as_ref();
@@ -485,29 +486,35 @@ async fn zones_of_nodes(
     Ok(zones.into_iter().flatten().collect())
 }
 
-/// Concurrently fetches the status report of every server whose pod has an IP address and is not terminating.
-async fn fetch_reports<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, MemberReport> {
+/// Concurrently asks every server whose pod has an IP address and is not terminating for its status. Returns the reports
+/// by id, and the versions of outdated servers by pod.
+async fn fetch_reports<M: Members>(
+    members: &M,
+    observed: &Observed,
+) -> (BTreeMap<u8, MemberReport>, BTreeMap<String, String>) {
     let asked = observed
         .all_pods()
         .filter(|(_, server)| !server.terminating);
     let answers = join_all(asked.filter_map(|(id, server)| {
         let ip = server.ip?;
-        Some(async move {
-            match members.fetch_status(ip).await {
-                Ok(report) if report.own_id() == id => Some((id, report)),
-                Ok(report) => {
-                    tracing::warn!(pod = %server.pod, id = report.server_id, "the server has the id of another pod");
-                    None
-                }
-                Err(silence) => {
-                    tracing::debug!(pod = %server.pod, %silence, "the server does not answer");
-                    None
-                }
+        Some(async move { (id, &server.pod, members.fetch_status(ip).await) })
+    }));
+    let (mut reports, mut outdated) = (BTreeMap::new(), BTreeMap::new());
+    for (id, pod, answer) in answers.await {
+        match answer {
+            Ok(report) if report.own_id() == id => {
+                reports.insert(id, report);
             }
-        })
-    }))
-    .await;
-    answers.into_iter().flatten().collect()
+            Ok(report) => {
+                tracing::warn!(%pod, id = report.server_id, "the server has the id of another pod");
+            }
+            Err(MemberCallError::Outdated(version)) => {
+                outdated.insert(pod.clone(), version);
+            }
+            Err(silence) => tracing::debug!(%pod, %silence, "the server does not answer"),
+        }
+    }
+    (reports, outdated)
 }
 
 /// Fetches the backup agent's status report; `None` if the agent is absent or unreachable.

@@ -6,9 +6,7 @@ use std::time::Duration;
 use kube::runtime::controller::Action;
 use quorate_crd::{ManagingOperator, ZkEnsemble};
 
-use super::context::ownership_tracker::{
-    CHALLENGE_TIMEOUT_S, OwnershipAction, OwnershipState, decide,
-};
+use super::context::ownership_tracker::{CHALLENGE_TIMEOUT_S, OwnershipAction, decide};
 use super::context::{Context, write_status};
 use super::{events, observe};
 use crate::error::ReconcileError;
@@ -48,10 +46,10 @@ pub(super) async fn resolve<M: Members>(
     let mark = object.status.as_ref().and_then(|s| s.operator.clone());
     let action = {
         let mut known = context.ownership.lock();
-        let mut seen = known.get(&uid).copied().filter(|_| !is_erased(&object));
+        let mut seen = known.get(&uid).copied();
         let action = decide(&me, mark.as_ref(), &mut seen, (context.clock)());
         if let Some(seen) = seen {
-            known.insert(uid.clone(), seen);
+            known.insert(uid, seen);
         } else {
             known.remove(&uid);
         }
@@ -60,17 +58,7 @@ pub(super) async fn resolve<M: Members>(
     match action {
         OwnershipAction::Manage => Ok(Ownership::Owned(Box::new(object))),
         OwnershipAction::Claim(mark) => {
-            // An older CRD drops or rejects `status.operator`, which does not indicate another operator.
-            let object = match write_claim(context, object.clone(), mark).await {
-                Err(error) if error.is_crd_outdated() => object,
-                written => written?,
-            };
-            let status = object.status.as_ref();
-            let seen = match status.is_some_and(|status| status.operator.is_some()) {
-                true => OwnershipState::Owned,
-                false => OwnershipState::Unsupported,
-            };
-            context.ownership.lock().insert(uid, seen);
+            let object = write_claim(context, object, mark).await?;
             Ok(Ownership::Owned(Box::new(object)))
         }
         OwnershipAction::Challenge(mark) => {
@@ -84,13 +72,9 @@ pub(super) async fn resolve<M: Members>(
             Ok(check_again_after(CHALLENGE_TIMEOUT_S))
         }
         OwnershipAction::Wait { seconds, is_new } => {
-            if is_new {
-                let other = mark.map_or_else(
-                    || "an earlier version with another Lease".to_owned(),
-                    |mark| format!("the Lease {}", mark.lease),
-                );
+            if let Some(ManagingOperator { lease, .. }) = mark.filter(|_| is_new) {
                 let message = format!(
-                    "the operator of {other} manages this ensemble, so the operator of {me} does not change \
+                    "the operator of the Lease {lease} manages this ensemble, so the operator of {me} does not change \
                      it: give each its own namespaces (watchNamespaces), or uninstall one"
                 );
                 tracing::warn!(
@@ -106,13 +90,6 @@ pub(super) async fn resolve<M: Members>(
             Ok(check_again_after(seconds))
         }
     }
-}
-
-/// Whether the whole status is gone. An older operator drops the claim too, but leaves the rest.
-fn is_erased(object: &ZkEnsemble) -> bool {
-    let status = object.status.as_ref();
-    status
-        .is_none_or(|s| s.operator.is_none() && s.ensemble_id.is_none() && s.conditions.is_empty())
 }
 
 /// Writes `claim` to `status.operator` and returns the updated object.

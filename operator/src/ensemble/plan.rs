@@ -244,7 +244,7 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     let mut quorum = Quorum::read(ensemble, observed);
     let recovery = recovery::plan(ensemble, observed, &quorum);
     if let Some(forced) = recovery.forced {
-        quorum.members = forced;
+        quorum = Quorum::forced(&quorum, forced, observed);
     }
     let (forming, form) = bootstrap::plan(ensemble, observed, &quorum);
     let (observers, observer_restart) = observers::plan(ensemble, template, observed, &quorum, now);
@@ -341,8 +341,8 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     // Only an observation that follows at once can show that the voters have logged the commits of this one.
     let awaits_log = replaces_volume
         && !quorum
-            .synced_voters
-            .is_subset(&quorum.replication.have_commits);
+            .synced_voters()
+            .is_subset(&quorum.replication().have_commits);
     let requeue = requeue_after(&decision, rests, awaits_log);
     Plan {
         requeue_after: (site.as_ref()).map_or(requeue, |site| requeue.min(site.poll_interval())),
@@ -350,8 +350,8 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         changes_settings: facts.changes_settings(),
         restart_risk: safeguards.restart_risk(&decision),
         conditions,
-        leader: quorum.leader,
-        committed: quorum.replication.committed,
+        leader: quorum.leader(),
+        committed: quorum.replication().committed,
         lagging_voters: health::lagging_voters(ensemble, &quorum, now),
         eviction_limit: evictions::limit(ensemble, observed, &quorum),
         formation: Formation {
@@ -361,7 +361,7 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         recovery: recovery.record,
         migration,
         peer_tls: ensemble.tls.peer_phase,
-        members: joining::members_to_apply(ensemble, observed, quorum.members.clone()),
+        members: joining::members_to_apply(ensemble, observed, quorum.members().clone()),
         joins_with_address: member_lines::joins_with_address(ensemble, observed, &quorum),
         site: site.map(|site| site.plan),
         voter_replicas: scale.voter_replicas,

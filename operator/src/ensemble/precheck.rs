@@ -14,6 +14,7 @@ use super::build::ensemble_selector;
 use super::observe::Observed;
 use super::requeue;
 use super::validate::{InvalidSpec, ValidatedEnsemble};
+use crate::members::OLDEST_SUPPORTED;
 
 /// How a reconcile continues after the observation.
 #[derive(Debug)]
@@ -49,6 +50,23 @@ impl Blocked {
     /// Waits until the objects of a deleted ensemble of the same name are gone.
     fn by_predecessor(message: String) -> Self {
         Self::new(Reason::EarlierEnsembleLeaving, message, requeue::DELETING)
+    }
+
+    /// Waits until no server in any site is too old for this operator.
+    fn by_outdated_server(observed: &Observed) -> Option<Self> {
+        let mut outdated =
+            (observed.outdated_servers.iter()).chain(&observed.site.outdated_servers);
+        let (server, version) = outdated.next()?;
+        let message = format!(
+            "{server} runs {version}, which is too old for this operator, so it changes nothing; run \
+             {OLDEST_SUPPORTED} everywhere first: install the operator of {OLDEST_SUPPORTED}, set any spec.image to that \
+             release, and wait until all servers run it"
+        );
+        Some(Self::new(
+            Reason::ServersOutdated,
+            message,
+            requeue::REJECTED,
+        ))
     }
 }
 
@@ -108,6 +126,9 @@ pub(super) fn check(
                 ))
             }
         };
+    }
+    if let Some(blocked) = Blocked::by_outdated_server(observed) {
+        return Verdict::Blocked(blocked);
     }
     let status = object.status.as_ref();
     if status.is_none_or(|status| status.ensemble_id.is_none()) {

@@ -308,51 +308,6 @@ pub async fn write(
     name: &str,
     status: &ZkEnsembleStatus,
 ) -> Result<Option<ZkEnsemble>, ReconcileError> {
-    let mut status = status.clone();
-    let mut omissions = OMISSIONS.iter();
-    loop {
-        let written = patch(client, object, namespace, name, &status).await;
-        if !written.as_ref().is_err_and(ReconcileError::is_crd_outdated) {
-            return written;
-        }
-        let before = status.clone();
-        let has_omitted = omissions.any(|omit| {
-            omit(&mut status);
-            status != before
-        });
-        if !has_omitted {
-            return written;
-        }
-    }
-}
-
-/// Removes the fields that earlier CRDs lack, newest first. The operator can work without each of them.
-const OMISSIONS: [fn(&mut ZkEnsembleStatus); 4] = [
-    // These are reports. Without the record of lagging voters, the lag itself stands for its duration.
-    |status| {
-        status.lagging_voters.clear();
-        if let Some(backup) = &mut status.backup {
-            backup.last_gap = None;
-        }
-        for zone in status.observers.iter_mut().flat_map(|all| &mut all.zones) {
-            zone.remote_clients = None;
-        }
-    },
-    // The ConfigMap has them too.
-    |status| (status.connect_string, status.tls_connect_string) = (None, None),
-    // Only the chart's admission policy reads it.
-    |status| status.owns_volumes = false,
-    // Such a CRD allows no change of `tls.peer.mode`.
-    |status| status.peer_tls = None,
-];
-
-async fn patch(
-    client: &Client,
-    object: &ZkEnsemble,
-    namespace: &str,
-    name: &str,
-    status: &ZkEnsembleStatus,
-) -> Result<Option<ZkEnsemble>, ReconcileError> {
     if object.status.as_ref() == Some(status) {
         return Ok(None);
     }

@@ -2,7 +2,7 @@
 //! IO.
 //!
 //! The CRD's CEL rules reject most mistakes at admission. This module rechecks the rules that the operator depends on,
-//! in case the cluster has an older CRD, and adds those that are too expensive in CEL.
+//! because admission does not check a stored object again, and adds those that are too expensive in CEL.
 
 mod advertised;
 pub mod backup;

@@ -93,8 +93,6 @@ pub struct MemberReport {
     pub config: ReportedConfig,
     /// State of the server's reloadable settings; `None` if it does not reload settings at runtime.
     pub settings: Option<SettingsPage>,
-    /// Whether the server's `zoo.cfg` has `clientPort`. False for releases that need a client address in member lines.
-    pub has_client_port: bool,
     /// The state of each learner if this server is the leader; otherwise empty.
     pub learners: Vec<Learner>,
     /// A recent TLS or SASL failure on a connection to another server. For a server that has no member list yet, the
@@ -102,7 +100,7 @@ pub struct MemberReport {
     pub peer_failure: Option<String>,
     /// A server id for which this server recently rejected a second running server.
     pub duplicate_id: Option<i64>,
-    /// The size of the data beside its limits, if the server reports them.
+    /// The size of the data beside its limits; `None` for an external server.
     pub capacity: Option<CapacityPage>,
     /// The latest epochs in which the server process has served, with their leaders and causes.
     pub leader_changes: Vec<LeaderChangePage>,
@@ -138,7 +136,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
                 false => failures.into_iter().next(),
             },
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
-            capacity: page.capacity,
+            capacity: Some(page.capacity),
             leader_changes: page.leader_changes.unwrap_or_default(),
             migration: page.migration,
             config: ReportedConfig {
@@ -149,7 +147,6 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
                 members: config.members,
             },
             settings: page.settings,
-            has_client_port: page.configured_client_port.is_some(),
             learners: page.learners,
         })
     }

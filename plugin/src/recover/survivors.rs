@@ -1,16 +1,16 @@
 //! Compares all copies of the data after the loss of a quorum, and picks the one to recover from. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
 use quorate_admin::site::{Answer, Survey};
 use quorate_admin::{History, Role};
 use quorate_crd::SiteServerState;
 use quorate_crd::recovery_request::abandoned_at;
+use quorate_zkcli::columns;
 
 use crate::failure::Failure;
 use crate::report::Report;
-use crate::text::{display_width, pad, sanitize};
+use crate::text::sanitize;
 use crate::view::{ObservedEnsemble, Site, StatusResponse, View};
 
 /// Column headers of the table.
@@ -284,25 +284,11 @@ impl Copies {
                 Data::Unknown | Data::Serving => ["unknown", "-", "-"].map(str::to_owned),
             };
             let has_most = most.is_some_and(|most| most.name == server.name);
-            let mark = if has_most { "  newest" } else { "" };
-            ([sanitize(&server.name), data, epoch, zxid], mark)
+            let mark = if has_most { "newest" } else { "" };
+            vec![sanitize(&server.name), data, epoch, zxid, mark.to_owned()]
         };
-        let rows: Vec<([String; 4], &str)> = self.0.iter().map(row).collect();
-        let titles = (TITLES.map(str::to_owned), "");
-        let all = || std::iter::once(&titles).chain(&rows);
-        let mut widths = [0; 4];
-        for (cells, _) in all() {
-            for (width, cell) in widths.iter_mut().zip(cells) {
-                *width = display_width(cell).max(*width);
-            }
-        }
-        let mut text = String::new();
-        for (cells, mark) in all() {
-            let cells: Vec<String> = cells.iter().zip(widths).map(|(c, w)| pad(c, w)).collect();
-            let line = format!("{}{mark}", cells.join("  "));
-            let written = writeln!(text, "{}", line.trim_end());
-            debug_assert!(written.is_ok());
-        }
-        text
+        let rows =
+            std::iter::once(TITLES.map(str::to_owned).to_vec()).chain(self.0.iter().map(row));
+        columns::align(rows, &[]).join("\n") + "\n"
     }
 }

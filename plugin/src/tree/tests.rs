@@ -61,14 +61,14 @@ fn capacity_shows_the_fullest_server_and_refused_writes() {
         ..large.clone()
     };
     let made = healthy()
-        .with_report(1, |said| said.capacity = Some(small.clone()))
-        .with_report(2, |said| said.capacity = Some(large.clone()));
+        .with_report(1, |said| said.capacity = small.clone())
+        .with_report(2, |said| said.capacity = large.clone());
     check("capacity", &made, None);
     let refusing = CapacityPage {
         exhausted: Some("disk".into()),
         ..large
     };
-    let full = made.with_report(2, |said| said.capacity = Some(refusing.clone()));
+    let full = made.with_report(2, |said| said.capacity = refusing.clone());
     assert!(draw(&full.view(), None).contains("are refused for lack of disk capacity"));
 }
 

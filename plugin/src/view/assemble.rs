@@ -281,7 +281,7 @@ fn member(
             .or_else(|| reported.and_then(data_problem))
             .or(silence),
         blocker: reported.and_then(|report| report.blocker.clone()),
-        capacity: reported.and_then(|report| report.capacity.clone()),
+        capacity: reported.map(|report| report.capacity.clone()),
         pod: name,
     }
 }

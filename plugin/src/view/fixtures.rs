@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use quorate_admin::Zxid;
+use quorate_admin::capacity::{CapacityPage, Usage};
 use quorate_admin::status::{ConfigPage, LearnerPage};
 use serde_json::{Value, json};
 
@@ -97,9 +98,13 @@ fn report(id: u8) -> Report {
         synced: true,
         ..LearnerPage::default()
     };
+    let usage = |limit_bytes| Usage {
+        used_bytes: 12 << 20,
+        limit_bytes: Some(limit_bytes),
+    };
     Report {
         server_id: id,
-        version: "0.4.0".into(),
+        version: "0.5.0".into(),
         role: if leads { "leader" } else { "follower" }.into(),
         serving: true,
         history: "whole".into(),
@@ -109,6 +114,11 @@ fn report(id: u8) -> Report {
             version: "100000002".into(),
             voters: vec![1, 2, 3],
             ..ConfigPage::default()
+        },
+        capacity: CapacityPage {
+            memory: usage(2 << 30),
+            disk: usage(4 << 30),
+            ..CapacityPage::default()
         },
         learners: if leads {
             vec![learner(1), learner(3)]

@@ -40,7 +40,8 @@ pub struct BackupPage {
     pub proven_at: Option<Timestamp>,
     /// The agent's current error; `None` if backups are working.
     pub error: Option<String>,
-    /// Number of gaps in the backup. `None` until the agent has read the backup, and from earlier releases.
+    /// Number of gaps in the backup. `None` until the agent has read the backup.
+    #[serde(deserialize_with = "Option::deserialize")]
     pub gaps: Option<u64>,
     /// The newest gap.
     pub last_gap: Option<BackupGap>,

@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::commands::{
-    BootstrapRequest, FORM_PATH, MIGRATION_PATH, MembershipChange, RECONFIG_PATH, TRANSFER_PATH,
-    TransferRequest, VoteRequest,
+    BOOTSTRAP_PATH, BootstrapRequest, MIGRATION_PATH, MembershipChange, RECONFIG_PATH,
+    TRANSFER_PATH, TransferRequest, VoteRequest,
 };
 use crate::http::{ExchangeError, exchange, send_request};
 use crate::status::STATUS_PATH;
@@ -89,7 +89,7 @@ impl Call {
     /// Allows an empty server to vote.
     #[must_use]
     pub fn bootstrap(request: &BootstrapRequest) -> Self {
-        Self::post_query(FORM_PATH, request)
+        Self::post_query(BOOTSTRAP_PATH, request)
     }
 
     /// Moves a vote between an old and a new server.

@@ -1,8 +1,8 @@
 //! The types and the client of the admin API, shared by the server, the operator and the kubectl plugin. Has no
 //! Kubernetes dependency. `balance` and `tenant` also hold the pure planners behind their routes.
 //!
-//! Clients and servers of different releases talk to each other, so field names and values never change, and a client
-//! accepts missing fields and unknown roles and history states.
+//! Clients also talk to the servers of the previous and the next release, so they accept unknown fields, roles and history
+//! states in a response.
 
 mod backup;
 pub mod balance;

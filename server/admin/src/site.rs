@@ -22,7 +22,7 @@ pub const REGISTRY_NODE: &str = "/zookeeper/sites";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Registry {
-    /// Identifies the ensemble to servers whose history has no final lineage, such as those of earlier releases. Set
+    /// Identifies the ensemble to servers whose history has no final lineage, such as those that are loading their data. Set
     /// when the registry is created, and never changed.
     pub lineage: String,
     /// The sites by name. Each operator writes only the record of its own site.
@@ -73,7 +73,8 @@ pub struct SiteRecord {
     /// and 2 if they also connect with it.
     #[serde(default)]
     pub peer_tls_phases: u8,
-    /// Whether the site's servers take their client port from `zoo.cfg`, so that member lines need no client address.
+    /// Always true: the site's servers take their client port from `zoo.cfg`. Without it, an operator of the previous
+    /// release in another site would add client addresses to the member lines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_client_port: bool,
 }
@@ -127,7 +128,7 @@ pub struct VersionedRegistry {
 
 /// Body of `POST` [`REGISTRY_PATH`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RegistryWrite {
     /// The version that the znode must have; `None` if it must not exist.
     pub from_version: Option<i32>,
@@ -137,7 +138,7 @@ pub struct RegistryWrite {
 
 /// Body of `POST` [`SURVEY_PATH`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SurveyRequest {
     /// Whether to also test the peer ports between this server and each other server, in both directions.
     #[serde(default)]

@@ -1,6 +1,6 @@
 //! Response types of `GET /v1/status`.
 //!
-//! Clients must parse responses from servers of every release, so any new field must be an `Option`. The type parameter
+//! Clients also parse the responses of the previous release, so a new field must be an `Option`. The type parameter
 //! `Id` is the type of server ids; the ids of a `ZkEnsemble` fit in a `u8`.
 
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,6 @@ pub struct StatusPage<Id = i64> {
     /// The server's id (`myid`); 0 in standalone mode.
     pub server_id: Id,
     /// Random id of the server process. A changed value means that the server has restarted.
-    #[serde(flatten, with = "instance_id")]
     pub instance_id: String,
     /// Value of the `quorate.ensembleId` setting.
     pub ensemble_id: Option<String>,
@@ -37,8 +36,8 @@ pub struct StatusPage<Id = i64> {
     pub blocker: Option<BlockerPage>,
     /// The lineage of the server's history; `None` until a quorum has confirmed one.
     pub lineage: Option<LineagePage>,
-    /// The restores and forced recoveries of the history, oldest first; `None` from releases that record none.
-    pub forks: Option<Vec<ForkPage>>,
+    /// The restores and forced recoveries of the history, oldest first.
+    pub forks: Vec<ForkPage>,
     /// Zxid of a restored backup that is waiting to be installed as the data of this empty server.
     #[serde(default, with = "optional_zxid")]
     pub restored: Option<Zxid>,
@@ -72,27 +71,24 @@ pub struct StatusPage<Id = i64> {
     pub watches: u64,
     /// Number of client requests in progress on this server.
     pub outstanding: u64,
-    /// The size of the data beside its limits; `None` from releases without such limits.
-    pub capacity: Option<CapacityPage>,
+    /// The size of the data beside its limits.
+    pub capacity: CapacityPage,
     /// The ensemble membership as this server knows it.
     pub config: ConfigPage<Id>,
     /// State of the runtime-reloadable settings; `None` if `quorate.settings.revision` is not set.
     pub settings: Option<SettingsPage>,
-    /// `clientPort` in the settings file as last read; `None` without it, and from releases that do not report it.
+    /// `clientPort` in the settings file as last read; `None` without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configured_client_port: Option<u16>,
     /// The connected followers and observers. Empty unless this server is the leader.
     pub learners: Vec<LearnerPage<Id>>,
-    /// On a leader, the number of proposals that its own disk has not flushed. 0 from releases that do not report it.
-    #[serde(default)]
+    /// On a leader, the number of proposals that its own disk has not flushed.
     pub disk_lag_txns: u64,
     /// Age in ms of the oldest of those proposals.
-    #[serde(default)]
     pub disk_lag_ms: u64,
     /// State of the leader election; present only while this server is looking for a leader.
     pub election: Option<ElectionPage>,
-    /// The latest epochs in which this process has served, newest first; `None` for a standalone server, and from releases
-    /// that record none.
+    /// The latest epochs in which this process has served, newest first; `None` for a standalone server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<Vec<LeaderChangePage>>,
     /// TLS or SASL failures on connections with other servers in the last ten seconds.
@@ -118,39 +114,6 @@ impl<Id> StatusPage<Id> {
         self.serving
             && !matches!(self.role, Role::ReadOnly | Role::Other(_))
             && !matches!(self.history, History::Other(_))
-    }
-}
-
-/// Serde adapter for a flattened instance id. It writes both `instanceId` and the former name `life`, which older
-/// clients require, and reads either, because older servers send only `life`.
-pub mod instance_id {
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    #[derive(Serialize, Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct BothNames<T> {
-        instance_id: Option<T>,
-        life: Option<T>,
-    }
-
-    /// Writes `id` under both names.
-    ///
-    /// # Errors
-    /// Fails if the serializer fails.
-    pub fn serialize<S: Serializer>(id: &str, serializer: S) -> Result<S::Ok, S::Error> {
-        let (instance_id, life) = (Some(id), Some(id));
-        BothNames { instance_id, life }.serialize(serializer)
-    }
-
-    /// Reads the id from either name.
-    ///
-    /// # Errors
-    /// Fails if both are missing, or if one is not a string.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-        let BothNames { instance_id, life } = BothNames::deserialize(deserializer)?;
-        let id = instance_id.or(life);
-        id.ok_or_else(|| Error::missing_field("instanceId"))
     }
 }
 
@@ -385,51 +348,6 @@ pub struct SynchronizationPage {
 mod tests {
     use super::*;
 
-    /// A `/v1/status` response from release 0.1.0, which must remain parseable.
-    const RELEASED: &str = r#"{"version":"0.1.0","serverId":2,"life":"x","ensembleId":"u","role":"leader",
-        "phase":"broadcast","serving":true,"history":"whole","joining":false,"leader":2,"epoch":3,
-        "zxidLogged":"0x300000005","zxidCommitted":"0x300000005","zxidApplied":"0x300000005",
-        "digest":"00000000000000ff","nodes":5,"sessions":0,"connections":0,"watches":0,"outstanding":0,
-        "config":{"version":"200000001","voters":[1,2,3],"observers":[],"proposed":false,"proposedVoters":[],
-        "members":[]},"settings":{"revision":"0f","refused":null,"pending":[]},
-        "learners":[{"serverId":1,"voter":true,"synced":true,"lag":4,"lagTxns":7,"lagMs":90}],"uptimeMs":1}"#;
-
-    #[test]
-    fn status_json_of_earlier_release_deserializes() {
-        let page: StatusPage<u8> = serde_json::from_str(RELEASED).unwrap();
-        assert!(page.is_serving_leader());
-        assert_eq!((page.server_id, page.instance_id.as_str()), (2, "x"));
-        assert_eq!((page.restored, page.migration), (None, None));
-        assert_eq!((page.blocker, page.lineage, page.forks), (None, None, None));
-        assert_eq!(page.learners.first().map(|l| l.lag_txns), Some(7));
-    }
-
-    #[test]
-    fn instance_id_is_serialized_under_current_and_legacy_key_and_parsed_from_either() {
-        let page: StatusPage<u8> = serde_json::from_str(RELEASED).unwrap();
-        let written = serde_json::to_string(&page).unwrap();
-        assert!(written.contains(r#""serverId":2,"instanceId":"x","life":"x","#));
-        let read = serde_json::from_str::<StatusPage<u8>>;
-        assert_eq!(read(&written).unwrap(), page);
-        let renamed = RELEASED.replace("life", "instanceId");
-        assert_eq!(read(&renamed).unwrap(), page);
-        let missing = RELEASED.replace(r#""life":"x","#, "");
-        let error = read(&missing).unwrap_err();
-        assert!(error.to_string().contains("instanceId"), "{error}");
-    }
-
-    #[test]
-    fn status_json_of_earlier_release_reserializes_with_every_field_unchanged() {
-        let page: StatusPage = serde_json::from_str(RELEASED).unwrap();
-        let written = serde_json::to_value(page).unwrap();
-        let mut released: serde_json::Value = serde_json::from_str(RELEASED).unwrap();
-        released["learners"][0]["synchronization"] = ().into();
-        for (name, value) in released.as_object().unwrap() {
-            assert_eq!(&written[name], value, "{name}");
-        }
-        assert_eq!(written.get("restored"), Some(&().into()));
-    }
-
     #[test]
     fn known_and_unknown_role_and_history_values_round_trip_through_json() {
         for (role, history, names) in [
@@ -444,7 +362,7 @@ mod tests {
                 ["witness", "partial"],
             ),
         ] {
-            let mut json: serde_json::Value = serde_json::from_str(RELEASED).unwrap();
+            let mut json = serde_json::to_value(StatusPage::<i64>::default()).unwrap();
             (json["role"], json["history"]) = (names[0].into(), names[1].into());
             let page: StatusPage = serde_json::from_value(json).unwrap();
             assert_eq!((&page.role, &page.history), (&role, &history));
@@ -469,7 +387,8 @@ mod tests {
 
     #[test]
     fn status_json_without_history_field_fails_to_deserialize() {
-        let text = RELEASED.replace(r#""history":"whole","#, "");
+        let text = serde_json::to_string(&StatusPage::<i64>::default()).unwrap();
+        let text = text.replace(r#""history":"#, r#""other":"#);
         let error = serde_json::from_str::<StatusPage>(&text).unwrap_err();
         assert!(error.to_string().contains("history"), "{error}");
     }

@@ -50,8 +50,7 @@ pub struct RootClaim {
 pub struct Registry {
     /// The data version of the registry; `None` if the ensemble has never had a tenant.
     pub version: Option<i32>,
-    /// The user name under which the queried tenant logs in. `None` without a query, and from an older server, which
-    /// always uses [`user_name`].
+    /// The user name under which the queried tenant logs in. `None` without a query.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// All roots, if there was no query.
@@ -102,7 +101,7 @@ pub enum TenantAction {
     Delete,
 }
 
-/// The settings of a tenant. An older server refuses the fields from `user` on, unless they have their defaults.
+/// The settings of a tenant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Provision {
@@ -119,19 +118,17 @@ pub struct Provision {
     /// Whether to take the permission ADMIN on `/` from `world:anyone`.
     pub protects_tree: bool,
     /// The user name from [`Registry::user`]. Defaults to [`user_name`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The verifiers of earlier passwords that are valid too.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     pub previous: Vec<Verifier>,
     /// Whether the root also keeps the ACL that it had before its login.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub keeps_earlier_acl: bool,
     /// Whether the tenant comes from another ensemble, so that a missing root means that its data has not arrived.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub needs_root: bool,
     /// Whether new sessions get passwords that other clients cannot compute; `None` leaves that as it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protects_sessions: Option<bool>,
 }
 
@@ -154,7 +151,11 @@ impl std::fmt::Debug for Verifier {
 
 /// The identity that gets all permissions on a tenant's root.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[serde(
+    rename_all = "camelCase",
+    rename_all_fields = "camelCase",
+    deny_unknown_fields
+)]
 pub enum Login {
     /// A password of the root's user.
     Password {
@@ -232,8 +233,8 @@ pub struct TenantUsage {
     pub is_tree_open: bool,
     /// A named identity that may change the ACL of `/`.
     pub tree_admin: Option<String>,
-    /// See [`AuthSupport::authenticates_peers`]. `None` from an older server, which checks neither that nor the rest.
-    pub authenticates_peers: Option<bool>,
+    /// See [`AuthSupport::authenticates_peers`].
+    pub authenticates_peers: bool,
     /// Whether new sessions get passwords that other clients cannot compute.
     pub protects_sessions: bool,
     /// An ephemeral znode whose session has a password that any client can compute.

@@ -36,9 +36,6 @@ pub(crate) struct Journal {
     /// The raw intact records of the last block of `BLOCK_LEN` journal records, by number. When the next block starts,
     /// they are bundled into one index object, so that readers need fewer requests.
     block: BTreeMap<u64, Bytes>,
-    /// The content of `agent.json`, the agent's state in the legacy format 1. A change to that file reveals a live
-    /// agent of an older version. `None` once the journal has a record.
-    legacy_agent: Option<Bytes>,
 }
 
 impl Catalog {
@@ -103,7 +100,6 @@ impl Journal {
             catalog: Catalog::default(),
             next: 0,
             block: BTreeMap::new(),
-            legacy_agent: None,
         };
         let damaged_legacy = journal.load_legacy(&stored).await?;
         let manifests = paths_in(&stored, MANIFESTS).filter(|path| number_of(path).is_some());
@@ -151,11 +147,9 @@ impl Journal {
                 }
             }
         }
-        if stored.contains_key(legacy::AGENT) {
-            self.legacy_agent = self.store.read(legacy::AGENT, LEN_MAX).await?;
-        }
-        if let Some((writer, checkpoint)) =
-            self.legacy_agent.as_deref().and_then(legacy::parse_agent)
+        if stored.contains_key(legacy::AGENT)
+            && let Some(raw) = self.store.read(legacy::AGENT, LEN_MAX).await?
+            && let Some((writer, checkpoint)) = legacy::parse_agent(&raw)
         {
             self.catalog.writer = Some(writer);
             self.catalog.checkpoints.extend(checkpoint);
@@ -179,7 +173,6 @@ impl Journal {
                 self.catalog.apply(record);
                 self.block.insert(number, raw);
                 self.next = self.next.max(number + 1);
-                self.legacy_agent = None;
                 read.insert(number);
             }
         }
@@ -189,11 +182,6 @@ impl Journal {
     /// Whether the store has metadata that this process has not seen: from another agent, or from an append that
     /// succeeded although it reported an error.
     pub(crate) async fn has_grown(&self) -> Result<bool, BackupError> {
-        if let Some(known) = &self.legacy_agent
-            && self.store.read(legacy::AGENT, LEN_MAX).await?.as_ref() != Some(known)
-        {
-            return Ok(true);
-        }
         self.store.exists(&record_path(self.next)).await
     }
 
@@ -242,7 +230,7 @@ impl Journal {
         }
         self.catalog.apply(record);
         self.block.insert(number, raw.clone());
-        (self.next, self.legacy_agent) = (number + 1, None);
+        self.next = number + 1;
         if has_snapshot {
             self.store.create(&manifest_path(number), raw).await?;
         }

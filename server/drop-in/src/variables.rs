@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
-use zk_wire::text_file::decode_text;
+use zk_wire::text_file::{check_text, decode_text};
 
 use super::ContainerError;
 
@@ -81,7 +81,12 @@ impl Variables {
                 ));
             }
             self.0.remove(&name);
-            match decode_text(&raw).trim() {
+            let text = decode_text(&raw);
+            for (number, line) in (1..).zip(text.lines()) {
+                check_text(line)
+                    .map_err(|error| variable_error(&name, format!("{path}:{number}: {error}")))?;
+            }
+            match text.trim() {
                 "" => self.0.remove(target),
                 value => self.0.insert(target.to_owned(), value.to_owned()),
             };

@@ -59,11 +59,7 @@ impl KerberosFixture {
 /// Decodes a hex string, ignoring whitespace.
 #[cfg(test)]
 pub(crate) fn hex(text: &str) -> Vec<u8> {
-    let digits: Vec<char> = text.chars().filter(|c| !c.is_whitespace()).collect();
-    let pairs = digits.chunks(2).map(|pair| pair.iter().collect::<String>());
-    pairs
-        .map(|pair| u8::from_str_radix(&pair, 16).unwrap())
-        .collect()
+    hex::decode(text.replace(char::is_whitespace, "")).unwrap()
 }
 
 const SHORT: &str = "tests write short ones";

@@ -16,6 +16,7 @@ mod log_level;
 mod matrix;
 mod migration;
 mod page;
+mod parameters;
 mod probes;
 mod reconfig;
 mod restore;

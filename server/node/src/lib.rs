@@ -26,7 +26,6 @@ pub mod core_handle;
 pub mod disk;
 pub mod driver;
 pub mod lifecycle;
-pub mod log_targets;
 pub mod migration;
 pub mod net;
 mod restore;

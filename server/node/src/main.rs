@@ -12,7 +12,6 @@ use quorate_drop_in::Container;
 use quorate_observability::version;
 use quorate_process::shutdown::exit_code;
 use quorate_server::lifecycle::{check, dev, health, serve};
-use quorate_server::log_targets;
 use quorate_settings::PodIdentity;
 use quorate_subcommands::backup::{self, Backup, RestoreArguments};
 use quorate_subcommands::debian::{self, Debian};
@@ -59,7 +58,7 @@ impl Format {
             Self::Text => LogFormat::Text,
             Self::Json => LogFormat::Json,
         };
-        Log::start(format, Targets::Hidden, default, log_targets::MOVED)
+        Log::start(format, Targets::Hidden, default)
     }
 }
 

@@ -339,17 +339,6 @@ mod tests {
     }
 
     #[test]
-    fn leadership_transfer_counters_are_exported_under_current_and_legacy_names() {
-        let metrics = Metrics::default();
-        metrics.transfers.add(2);
-        metrics.transfers_failed.inc();
-        for name in ["zk_leadership_transfers", "zk_hand_overs"] {
-            assert_eq!(counter(&metrics, &format!("{name}_total")), 2);
-            assert_eq!(counter(&metrics, &format!("{name}_failed_total")), 1);
-        }
-    }
-
-    #[test]
     fn plaintext_connections_are_counted_as_local_or_remote() {
         let metrics = Metrics::default();
         for from in ["127.0.0.1", "::1", "192.0.2.7"] {

@@ -24,5 +24,5 @@ pub fn fraction() -> f64 {
 /// Returns a new random nonce as a hexadecimal string.
 #[must_use]
 pub fn text() -> String {
-    fresh().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(fresh())
 }

@@ -171,7 +171,7 @@ fn operator_check_and_server_agree_on_valid_passwords() {
         (b"secret".as_slice(), true),
         (b"secret\r\n\n", true),
         (b" ", true),
-        (b"gr\xfcn", true),
+        (b"gr\xfcn", false),
         (&[b'x'; 4096], true),
         (&[b'x'; 4097], false),
         (b"", false),

@@ -66,6 +66,12 @@ fn latin(text: &str) -> Vec<u8> {
     text.chars().map(|c| u8::try_from(c).unwrap()).collect()
 }
 
+/// Encodes the first line of `text`, which is a comment or ASCII, as Latin-1.
+fn comment_in_latin(text: &str) -> Vec<u8> {
+    let (first, rest) = text.split_at(text.find('\n').unwrap());
+    [latin(first), rest.into()].concat()
+}
+
 /// Returns labeled variants of `text` with different encodings, line endings and padding.
 fn variants(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let marked = format!("\u{feff}{text}");
@@ -74,8 +80,6 @@ fn variants(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("UTF-8 with a mark", marked.clone().into()),
         ("UTF-16, little end first", utf16(&marked, u16::to_le_bytes)),
         ("UTF-16, big end first", utf16(&marked, u16::to_be_bytes)),
-        ("UTF-16 LE without a mark", utf16(text, u16::to_le_bytes)),
-        ("UTF-16 BE without a mark", utf16(text, u16::to_be_bytes)),
         ("line ends of Windows", windows.clone().into()),
         (
             "as Notepad saves it",
@@ -86,19 +90,12 @@ fn variants(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("blanks before lines", text.replace('\n', "\n \t").into()),
         ("empty lines", text.replace('\n', "\n\n").into()),
         ("no end of the last line", text.trim_end().into()),
-        ("NUL at the end", format!("{text}\0").into()),
-        (
-            "many NULs at the end",
-            format!("{text}{}", "\0".repeat(99)).into(),
-        ),
-        ("Ctrl-Z at the end", format!("{text}\u{1a}").into()),
-        ("Latin-1", latin(text)),
-        ("Latin-1 of Windows", latin(&windows)),
+        ("a comment in Latin-1", comment_in_latin(text)),
     ]
 }
 
 #[test]
-fn config_files_parse_identically_in_every_encoding_and_line_ending() {
+fn config_files_parse_identically_with_any_byte_order_mark_and_line_ending() {
     let dir = tempfile::tempdir().unwrap();
     let texts = clean(dir.path());
     let files = texts.clone().map(String::into_bytes);
@@ -116,6 +113,24 @@ fn config_files_parse_identically_in_every_encoding_and_line_ending() {
             let found = read(dir.path(), &saved);
             assert_eq!(found.as_ref(), Ok(&expected), "{}: {way}", NAMES[at]);
         }
+    }
+}
+
+#[test]
+fn value_in_another_encoding_is_refused_with_its_file_and_line() {
+    let dir = tempfile::tempdir().unwrap();
+    let texts = clean(dir.path());
+    for (at, raw, line) in [
+        (0, latin(&texts[0].replace("zone=a", "zone=\u{e4}")), 8),
+        (0, utf16(&texts[0], u16::to_le_bytes), 2),
+        (1, latin(&texts[1].replace("=b:", "=\u{e4}:")), 3),
+        (2, latin(&texts[2]), 4),
+    ] {
+        let mut saved = texts.clone().map(String::into_bytes);
+        saved[at] = raw;
+        let error = read(dir.path(), &saved).unwrap_err();
+        let expected = format!("{}:{line}: this is not UTF-8", NAMES[at]);
+        assert!(error.contains(&expected), "{expected}: {error}");
     }
 }
 

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use quorate_zoo_cfg::keys;
 use quorate_zoo_cfg::parser::Reader;
 use zk_wire::membership::HostPort;
-use zk_wire::text_file::decode_text;
+use zk_wire::text_file::{check_text, decode_text};
 
 use super::read_at_most;
 
@@ -71,7 +71,14 @@ impl Krb5Conf {
             let path = path.display();
             format!("cannot read {path}, which lists the KDCs: {e}; set {KEY} to use another file")
         })?;
-        self.merge(&decode_text(&raw))
+        let text = decode_text(&raw);
+        for (number, line) in (1..)
+            .zip(text.lines())
+            .filter(|(_, line)| !line.trim_start().starts_with(['#', ';']))
+        {
+            check_text(line).map_err(|error| format!("{}:{number}: {error}", path.display()))?;
+        }
+        self.merge(&text)
     }
 
     /// Merges the settings in `text` into `self`. As in MIT Kerberos, an included file is read at the position of its

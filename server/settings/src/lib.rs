@@ -63,7 +63,7 @@ pub use quorate_zoo_cfg::parser::tls::{
 };
 pub use quorate_zoo_cfg::parser::traces::TraceSettings;
 pub use quorate_zoo_cfg::parser::{
-    BindAddress, ConfigError, JvmFlags, MultiAddress, SystemProperty, Zones, bind, read_text,
+    BindAddress, ConfigError, JvmFlags, MultiAddress, SystemProperty, Zones, bind, read_properties,
 };
 pub use runtime::{RuntimeSettings, changed_keys, revision_of};
 pub use sessions::SessionSettings;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_zoo_cfg::keys::HAND_OVER_KEY;
 use quorate_zoo_cfg::parser::audit::{self, AuditSettings};
 use quorate_zoo_cfg::parser::monitoring::{self, AdminSettings, MetricsProvider};
 use quorate_zoo_cfg::parser::tls::{self, PeerTlsSettings, TlsSettings};
 use quorate_zoo_cfg::parser::traces::{self, TraceSettings};
 use quorate_zoo_cfg::parser::{
-    BindAddress, ConfigError, JvmFlags, MultiAddress, Reader, ms, read_text, timeouts, to_usize,
+    BindAddress, ConfigError, JvmFlags, MultiAddress, Reader, ms, read_properties, timeouts,
+    to_usize,
 };
 use zk_core::{AuthSettings, HoldSettings, NodeSettings, ReconfigSettings};
 use zk_wire::Sid;
@@ -177,16 +177,20 @@ impl Settings {
         pod: Option<&PodIdentity>,
         flags: &JvmFlags,
     ) -> Result<Self, ConfigError> {
-        let text = read_text(path)?;
+        let text = read_properties(path)?;
         let reader = Reader::new(path, &text, flags);
         reader.check_letter_case()?;
+        let file_alone = Reader::new(path, &text, &JvmFlags::default());
+        let is_in_config = |key: &str| file_alone.raw(key).is_some();
+        // This comes first, because settings that are missing for this reason can contradict the others.
+        let ignored = flags.check_ignored(is_in_config)?;
         let dynamic = match reader.text("dynamicConfigFile") {
             Some(file) => {
                 let misspelt = || paths::path_syntax_error(&reader, "dynamicConfigFile");
                 let file = (reader.find_file(file)).map_err(|why| {
                     misspelt().unwrap_or_else(|| reader.invalid("dynamicConfigFile", why))
                 })?;
-                let text = read_text(&file)
+                let text = read_properties(&file)
                     .map_err(|e| misspelt().unwrap_or_else(|| dynamic_config_error(&file, e)))?;
                 Some(Reader::new(&file, &text, &JvmFlags::default()))
             }
@@ -195,8 +199,7 @@ impl Settings {
         let built = Self::build(&reader, dynamic.as_ref(), pod);
         let mut settings = built.map_err(|e| paths::attribute_to_key(&reader, e))?;
         settings.warnings.extend(reader.check_unread_keys()?);
-        let is_set = |key: &str| reader.raw(key).is_some();
-        settings.warnings.extend(flags.check_ignored(path, is_set)?);
+        settings.warnings.extend(ignored);
         (settings.text, settings.flags) = (text, flags.clone());
         let version = match &settings.mode {
             Mode::Standalone => i64::MAX,
@@ -286,7 +289,7 @@ impl Settings {
             node_settings: node_settings(r, &mode)?,
             suspension_limits: sessions::suspension_limits(r)?,
             auth,
-            leadership_transfer: leadership_transfer(r)?,
+            leadership_transfer: r.boolean("quorate.leadershipTransfer")?,
             early_commit: r.boolean("quorate.earlyCommit")?,
             keeper_extensions,
             tick_ms,
@@ -401,20 +404,6 @@ fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigEr
         return Err(r.invalid(KEY, why));
     }
     Ok(open)
-}
-
-/// Reads `quorate.leadershipTransfer` or its alias. If both are set, they must agree.
-fn leadership_transfer(r: &Reader) -> Result<bool, ConfigError> {
-    const KEY: &str = "quorate.leadershipTransfer";
-    let alias = r.boolean(HAND_OVER_KEY)?;
-    let enabled = r.boolean_or(KEY, alias)?;
-    if enabled != alias && r.text(HAND_OVER_KEY).is_some() {
-        let why = format!(
-            "this contradicts {HAND_OVER_KEY}={alias}, the former name of the same setting; remove {HAND_OVER_KEY}"
-        );
-        return Err(r.invalid(KEY, why));
-    }
-    Ok(enabled)
 }
 
 fn election_bind_attempts(r: &Reader) -> Result<Option<u32>, ConfigError> {

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader, read_text};
+use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader, read_properties};
 
 const MAIN_CLASSES: [&str; 2] = [
     "org.apache.zookeeper.server.quorum.QuorumPeerMain",
@@ -18,7 +18,7 @@ const MAIN_CLASSES: [&str; 2] = [
 /// # Errors
 /// Fails if the file cannot be read.
 pub fn supported_settings(config: &Path, flags: &JvmFlags) -> Result<Vec<String>, ConfigError> {
-    Ok(Reader::new(config, &read_text(config)?, flags).supported())
+    Ok(Reader::new(config, &read_properties(config)?, flags).supported())
 }
 
 /// An Apache ZooKeeper server on this machine.
@@ -74,7 +74,7 @@ impl RunningZooKeeper {
         config: &Path,
         flags: &JvmFlags,
     ) -> Result<OptionDifferences, ConfigError> {
-        let text = read_text(config)?;
+        let text = read_properties(config)?;
         let [ours, theirs] = [flags, &self.flags].map(|flags| Reader::new(config, &text, flags));
         Ok(OptionDifferences {
             lost: theirs.properties_missing_in(&ours),
@@ -88,7 +88,7 @@ impl RunningZooKeeper {
     /// # Errors
     /// Fails if the file cannot be read, or the value is invalid.
     pub fn has_fips_mode(&self, config: &Path) -> Result<bool, ConfigError> {
-        Reader::new(config, &read_text(config)?, &self.flags).boolean("fips-mode")
+        Reader::new(config, &read_properties(config)?, &self.flags).boolean("fips-mode")
     }
 
     fn entry(&self, name: &str) -> PathBuf {

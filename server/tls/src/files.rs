@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use thiserror::Error;
 use webpki::{CertRevocationList, OwnedCertRevocationList};
 use zk_core::Secret;
-use zk_wire::text_file::decode_text;
+use zk_wire::text_file::{check_text, decode_text};
 
 use super::store_format::{self, StoreFormat};
 use super::stores::{Identity, KeyStoreFault};
@@ -213,6 +213,8 @@ impl Store {
             Some(StorePassword::File(path)) => {
                 let file = read_file(path.clone(), PASSWORD_LEN_MAX)?;
                 let text = decode_text(&file.raw);
+                check_text(&text)
+                    .map_err(|error| StoreError::content(path, format!("line 1: {error}")))?;
                 Some(Secret(text.trim_end_matches('\n').to_owned()))
             }
             None => None,

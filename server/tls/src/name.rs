@@ -80,8 +80,8 @@ fn attribute_text(oid: &[u8], value: Element<'_>) -> Option<String> {
                 escaped(&String::from_utf8_lossy(value.content))
             )
         }
-        Some(word) => format!("{word}=#{}", hex(value.raw)),
-        None => format!("{}=#{}", dotted(oid)?, hex(value.raw)),
+        Some(word) => format!("{word}=#{}", hex::encode(value.raw)),
+        None => format!("{}=#{}", dotted(oid)?, hex::encode(value.raw)),
     })
 }
 
@@ -100,10 +100,6 @@ fn escaped(value: &str) -> String {
         }
     }
     out
-}
-
-fn hex(raw: &[u8]) -> String {
-    raw.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Formats an OID in dotted form. Returns `None` if it is truncated or a component exceeds 64 bits.

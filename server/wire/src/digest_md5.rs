@@ -295,8 +295,8 @@ impl DigestParams<'_> {
             a1.update(b":");
             a1.update(part);
         }
-        let ha1 = hex(&a1.finalize());
-        let ha2 = hex(&Md5::digest(format!("{method}:{}", self.digest_uri)));
+        let ha1 = hex::encode(a1.finalize());
+        let ha2 = hex::encode(Md5::digest(format!("{method}:{}", self.digest_uri)));
         let mut all = Md5::new();
         for part in [
             ha1.as_bytes(),
@@ -309,7 +309,7 @@ impl DigestParams<'_> {
             all.update(b":");
         }
         all.update(ha2.as_bytes());
-        hex(&all.finalize())
+        hex::encode(all.finalize())
     }
 }
 
@@ -328,10 +328,6 @@ fn user_secret(user: &str, realm: &str, password: &str) -> Vec<u8> {
     };
     let all = [latin(user), latin(realm), latin(password)].join(&b':');
     Md5::digest(all).to_vec()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn is_hex_one(text: &[u8]) -> bool {

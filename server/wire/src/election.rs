@@ -75,7 +75,7 @@ pub struct Notification {
     pub round: Round,
     /// The sender's committed config as text; `None` from servers older than ZooKeeper 3.5.
     pub config: Option<String>,
-    /// The state of the sender's own history; `None` from Apache servers and earlier releases.
+    /// The state of the sender's own history; `None` from Apache servers.
     pub sender: Option<SenderHistory>,
 }
 
@@ -93,7 +93,7 @@ pub struct SenderHistory {
     pub last: Zxid,
     /// False if the sender may have lost acknowledged transactions, so that its vote does not vouch for a candidate.
     pub is_witness: bool,
-    /// Whether the sender's last leader began its term without the recipient as a voter. Earlier releases omit this.
+    /// Whether the sender's last leader began its term without the recipient as a voter.
     pub is_recipient_new: bool,
 }
 
@@ -158,7 +158,7 @@ impl Notification {
                 exists: r.bool()?,
                 last: Zxid::from_wire(r.i64()?),
                 is_witness: r.bool()?,
-                is_recipient_new: r.remaining() > 0 && r.bool()?,
+                is_recipient_new: r.bool()?,
             }),
             false => None,
         };

@@ -1,56 +1,33 @@
-//! Decodes hand-edited text files regardless of their encoding and line endings.
+//! Decodes the text files that people write: the configuration, scripts, `myid`, JAAS and PEM files, and passwords.
 //!
-//! Windows editors produce byte order marks, UTF-16 and CRLF, and old editors produce ISO 8859-1. All user-supplied
-//! text goes through this module: the configuration, the member list, `myid`, JAAS and PEM files, passwords, and input
-//! files of the command line client.
+//! Invalid bytes do not fail the decoding, because they may be in a comment. Each parser checks its values instead.
 
-/// The Unicode byte order mark.
-const BOM: char = '\u{feff}';
+use thiserror::Error;
 
-/// Terminators that may trail a text: NUL from C programs and Ctrl-Z from DOS programs.
-const TERMINATORS: [char; 2] = ['\0', '\u{1a}'];
+/// A value that has bytes of another encoding. Nothing says which one, and a guess would yield another value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[error("this is not UTF-8; save the file as UTF-8, for example with `iconv -f CP1252 -t UTF-8`")]
+pub struct NotUtf8;
 
-/// Decodes a text file, removes byte order marks and normalizes line endings to `\n`.
-///
-/// Input that is neither UTF-16 nor valid UTF-8 is decoded as ISO 8859-1, the encoding in which Java reads ZooKeeper's
-/// config files.
+/// Decodes UTF-8, or UTF-16 after a byte order mark. Invalid bytes become U+FFFD, and lines end with `\n`.
 #[must_use]
 pub fn decode_text(raw: &[u8]) -> String {
-    let text = match raw {
-        [0xEF, 0xBB, 0xBF, rest @ ..] => decode_utf8_or_latin1(rest),
-        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        // Without a byte order mark, detect UTF-16 by the zero byte in the first character, which is always ASCII.
-        [first, 0, ..] if *first != 0 => decode_utf16(raw, u16::from_le_bytes),
-        [0, first, ..] if *first != 0 => decode_utf16(raw, u16::from_be_bytes),
-        _ => decode_utf8_or_latin1(raw),
-    };
-    let text = if text.contains('\r') {
-        text.replace("\r\n", "\n").replace('\r', "\n")
-    } else {
-        text
-    };
-    // Concatenated files can have a byte order mark at the start of each part.
-    let mut text = if text.contains(BOM) {
-        text.replace(BOM, "")
-    } else {
-        text
-    };
-    text.truncate(text.trim_end_matches(TERMINATORS).len());
-    text
+    let (text, ..) = encoding_rs::UTF_8.decode(raw);
+    // Concatenated files, such as a bundle of certificates, can have a byte order mark before each part.
+    text.replace("\r\n", "\n")
+        .replace('\r', "\n")
+        .replace('\u{feff}', "")
 }
 
-fn decode_utf8_or_latin1(raw: &[u8]) -> String {
-    match std::str::from_utf8(raw) {
-        Ok(text) => text.to_owned(),
-        Err(_) => raw.iter().map(|&byte| char::from(byte)).collect(),
+/// Checks a value from a text that [`decode_text`] has returned.
+///
+/// # Errors
+/// Fails if the value had invalid bytes, or has a NUL, as UTF-16 without a byte order mark does.
+pub fn check_text(value: &str) -> Result<(), NotUtf8> {
+    match value.contains([char::REPLACEMENT_CHARACTER, '\0']) {
+        true => Err(NotUtf8),
+        false => Ok(()),
     }
-}
-
-fn decode_utf16(raw: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let (units, _) = raw.as_chunks::<2>();
-    let units: Vec<u16> = units.iter().map(|&pair| unit(pair)).collect();
-    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]
@@ -64,39 +41,31 @@ mod tests {
     }
 
     #[test]
-    fn text_decodes_identically_in_every_encoding_and_line_ending() {
+    fn byte_order_marks_and_line_endings_make_no_difference() {
         let marked = format!("\u{feff}{PLAIN}");
-        let ansi: Vec<u8> = PLAIN.chars().map(|c| u8::try_from(c).unwrap()).collect();
-        let ways = [
-            PLAIN.as_bytes().to_vec(),
-            marked.as_bytes().to_vec(),
+        for raw in [
+            PLAIN.into(),
+            marked.clone().into_bytes(),
             PLAIN.replace('\n', "\r\n").into_bytes(),
             PLAIN.replace('\n', "\r").into_bytes(),
             encode_utf16(&marked, u16::to_le_bytes),
             encode_utf16(&marked, u16::to_be_bytes),
-            encode_utf16(PLAIN, u16::to_le_bytes),
-            encode_utf16(PLAIN, u16::to_be_bytes),
-            encode_utf16(&format!("{PLAIN}\0"), u16::to_le_bytes),
-            format!("{PLAIN}\0\0").into_bytes(),
-            format!("{PLAIN}\u{1a}").into_bytes(),
-            ansi,
-        ];
-        for way in ways {
-            assert_eq!(decode_text(&way), PLAIN, "{way:?}");
+        ] {
+            assert_eq!(decode_text(&raw), PLAIN, "{raw:?}");
         }
-        let joined = [marked.as_bytes(), marked.as_bytes()].concat();
-        assert_eq!(decode_text(&joined), PLAIN.repeat(2));
+        assert_eq!(decode_text(marked.repeat(2).as_bytes()), PLAIN.repeat(2));
+        assert_eq!(check_text(PLAIN), Ok(()));
     }
 
     #[test]
-    fn empty_truncated_or_nul_terminated_text_decodes_without_error() {
-        assert_eq!(decode_text(b""), "");
-        assert_eq!(decode_text(b"1"), "1");
-        assert_eq!(decode_text(b"\xff\xfe"), "");
-        assert_eq!(decode_text(b"\xff\xfe1"), "");
-        assert_eq!(decode_text(b"1\0\r"), "1");
-        assert_eq!(decode_text(b"12\0"), "12");
-        assert_eq!(decode_text(b"\0\0"), "");
-        assert_eq!(decode_text(b"ab\0c"), "ab\0c");
+    fn text_in_another_encoding_fails_the_check() {
+        for raw in [
+            &b"sp\xe4ter"[..],
+            b"a\0b\0",
+            b"\xff\xfe\x00\xd8",
+            b"\xff\xfe1",
+        ] {
+            assert_eq!(check_text(&decode_text(raw)), Err(NotUtf8), "{raw:?}");
+        }
     }
 }

@@ -5,7 +5,7 @@
 //! one either. A [`Timeline`] answers both questions without reading a log.
 //!
 //! Each leader extends its timeline by a [`Term`] and sends it to its learners, which store it beside their data.
-//! Apache servers and earlier releases have no timeline, so the epochs that they lead are gaps in the list of terms.
+//! Apache servers have no timeline, so the epochs that they lead are gaps in the list of terms.
 
 use std::collections::BTreeSet;
 

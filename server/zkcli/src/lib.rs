@@ -9,6 +9,7 @@
 //! Not supported: Kerberos, and the Java system properties of Apache's client other than those for TLS and a login.
 
 pub mod arguments;
+pub mod columns;
 pub mod commands;
 pub mod complete;
 pub mod failure;

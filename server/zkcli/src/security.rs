@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_zoo_cfg::parser::passwords::{FILE_LEN_MAX, parse_password};
 use quorate_zoo_cfg::parser::{
-    ConfigError, JvmFlags, Reader, client_login, client_tls, read_at_most, read_text,
+    ConfigError, JvmFlags, Reader, client_login, client_tls, read_at_most, read_properties,
 };
 use tracing::warn;
 use zk_client::{Login, Tls};
@@ -42,7 +42,7 @@ fn properties(arguments: &Arguments) -> Result<Reader, ConfigError> {
         JvmFlags::from_client_variables()
     });
     if let Some(file) = &arguments.client_configuration {
-        flags.add_client_configuration(&read_text(file)?);
+        flags.add_client_configuration(&read_properties(file)?);
     }
     Ok(Reader::new(Path::new("the Java options"), "", &flags))
 }

@@ -17,7 +17,6 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 pub use declaration::{Integer, Key, Kind, OutOfRange, Scope, Support};
-pub use members::HAND_OVER_KEY;
 
 /// Optional key prefix, from Apache's Java system properties. `zookeeper.KEY` and `KEY` name the same setting.
 pub const PROPERTY_PREFIX: &str = "zookeeper.";
@@ -39,7 +38,7 @@ pub(crate) const SECTIONS: [(&str, &[Key]); 10] = [
 /// Iterates over all known configuration keys.
 pub fn all() -> impl Iterator<Item = &'static Key> {
     let documented = SECTIONS.into_iter().flat_map(|(_, keys)| keys);
-    documented.chain(members::ALIASES).chain(ignored::IGNORED)
+    documented.chain(ignored::IGNORED)
 }
 
 /// Strips the optional `zookeeper.` prefix from a key.
@@ -73,6 +72,24 @@ pub fn is_tls(name: &str) -> bool {
         .iter()
         .chain(tls::SERVERS)
         .any(|key| key.name == name)
+}
+
+/// Whether the key `name` decides who may do what, and can be set by a system property.
+pub fn is_security(name: &str) -> bool {
+    const OTHERS: [&str; 5] = [
+        "admin.",
+        "quorate.admin.",
+        "quorate.page.login",
+        "4lw.",
+        "audit.",
+    ];
+    find(name).is_some_and(|key| {
+        let is_listed = access::ACCESS.iter().any(|listed| listed.name == key.name)
+            || is_tls(key.name)
+            || matches!(key.support, Support::Rejected(_))
+            || OTHERS.iter().any(|start| key.name.starts_with(start));
+        is_listed && key.scope != Scope::Field
+    })
 }
 
 /// Returns the default and the range of the integer key `name`.

@@ -31,7 +31,7 @@ mod zones;
 
 pub use address::{BindAddress, address, bind};
 pub use error::ConfigError;
-pub use files::{read_at_most, read_text};
+pub use files::{read_at_most, read_properties};
 pub use flags::{JvmFlags, SystemProperty};
 pub use multi_address::MultiAddress;
 pub use reader::{Reader, Value, comma_list, ms, to_usize};

@@ -138,7 +138,7 @@ impl Credentials {
 fn random_token() -> Result<String> {
     let mut bytes = [0; TOKEN_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(bytes))
 }
 
 fn write_private(path: &Path, text: &str) -> Result<()> {

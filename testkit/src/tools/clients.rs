@@ -1,4 +1,4 @@
-//! Installs kubectl and Helm from conda-forge. Without micromamba, the programs on the `PATH` are used.
+//! Installs kubectl and Helm from conda-forge.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,7 +9,7 @@ use anyhow::{Result, bail};
 use crate::cache;
 use crate::progress::Progress;
 use crate::tools::bin_directory;
-use crate::tools::conda::{self, Package};
+use crate::tools::conda::Package;
 
 const PACKAGES: [Package; 2] = [
     Package {
@@ -47,7 +47,7 @@ pub fn helm(progress: &Progress) -> Result<PathBuf> {
 /// Installs kubectl and Helm into the cache, unless they are cached.
 ///
 /// # Errors
-/// Fails if the download fails, or neither micromamba nor the program is on the `PATH`.
+/// Fails if the download fails, or micromamba is not on the `PATH`.
 pub fn install(progress: &Progress) -> Result<()> {
     let _lock = cache::lock("clients")?;
     let bin = bin_directory()?;
@@ -58,10 +58,7 @@ pub fn install(progress: &Progress) -> Result<()> {
             continue;
         }
         progress.say(format!("installing {name} into the cache"));
-        let program = match conda::is_available() {
-            true => package.install()?,
-            false => package.program()?,
-        };
+        let program = package.install()?;
         let link = bin.join(name);
         if link.is_symlink() {
             fs::remove_file(&link)?;

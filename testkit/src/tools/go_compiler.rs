@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use sha2::{Digest, Sha256};
 
 use crate::cache;
@@ -31,7 +31,7 @@ pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Resul
     if program.is_file() {
         return Ok(program);
     }
-    let go = locate()?;
+    let go = super::of_run("go")?;
     fs::create_dir_all(&directory)?;
     for (file, content) in sources {
         fs::write(directory.join(file), content)?;
@@ -52,12 +52,4 @@ pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Resul
     shell::run_logged(progress, what, &mut command, &log, BUILD_LIMIT)?;
     fs::rename(partial, &program)?;
     Ok(program)
-}
-
-/// Returns the Go compiler on the `PATH`.
-///
-/// # Errors
-/// Fails if Go is not installed.
-pub fn locate() -> Result<PathBuf> {
-    shell::find("go").context("no go on the PATH; run the tests with ./run, which installs it")
 }

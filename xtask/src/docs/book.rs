@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use pulldown_cmark::{Event, Parser, Tag};
 use quorate_testkit::shell;
-use quorate_testkit::tools::conda;
+use quorate_testkit::tools;
 
 use super::{links, pages};
 
@@ -38,7 +38,7 @@ pub fn build(source: &Path, out: &Path) -> Result<BookStats> {
         "{missing:?}: in {} and not in its {SUMMARY}; add each where a reader looks for it",
         source.display()
     );
-    let mut mdbook = Command::new(conda::MDBOOK.program()?);
+    let mut mdbook = Command::new(tools::of_run("mdbook")?);
     mdbook.arg("build").arg(source).arg("--dest-dir");
     shell::run(mdbook.arg(std::path::absolute(out)?)).context("cannot build the book")?;
     let links = links::check(out, "**/*.html")?;

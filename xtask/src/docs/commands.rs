@@ -182,9 +182,7 @@ impl CommandChecker {
     fn recipe(&self, words: &[String]) -> Result<()> {
         ensure!(!words.is_empty(), "./run lists the jobs; name one");
         let mut just = Command::new("just");
-        just.args(["--dry-run", "--no-aliases"])
-            .args(words)
-            .current_dir(root());
+        just.arg("--dry-run").args(words).current_dir(root());
         let output = just
             .output()
             .context("cannot start just; ./run brings it")?;

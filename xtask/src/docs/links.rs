@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::tools::conda;
+use quorate_testkit::tools;
 use serde::Deserialize;
 
 /// The relevant part of lychee's JSON report.
@@ -28,7 +28,7 @@ struct BrokenLink {
 /// Fails if any link is broken, and lists all broken links.
 pub fn check(root: &Path, pages: &str) -> Result<usize> {
     let root = root.canonicalize()?;
-    let output = Command::new(conda::LYCHEE.program()?)
+    let output = Command::new(tools::of_run("lychee")?)
         .args(["--offline", "--include-fragments", "--no-progress"])
         // Skip mdBook's single-page print view, which repeats all links under different anchors.
         .args(["--exclude-path", r"print\.html$", "--format", "json"])

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 use quorate_testkit::shell;
-use quorate_testkit::tools::conda;
+use quorate_testkit::tools;
 use tempfile::NamedTempFile;
 
 use super::compile::Binaries;
@@ -99,7 +99,7 @@ impl Registry {
         Ok(Self {
             prefix: prefix(name)?.to_owned(),
             plain_http,
-            crane: conda::CRANE.program()?,
+            crane: tools::of_run("crane")?,
         })
     }
 

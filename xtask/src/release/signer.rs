@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::shell;
-use quorate_testkit::tools::conda;
+use quorate_testkit::tools;
 
 /// The cosign binary and its signing options.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(super) struct Signer {
 impl Signer {
     /// Creates a signer, and checks that cosign can read `key` if one is given.
     pub(super) fn new(key: Option<&str>, plain_http: bool) -> Result<Self> {
-        let cosign = conda::COSIGN.program()?;
+        let cosign = tools::of_run("cosign")?;
         if let Some(key) = key {
             shell::call(&cosign, &["public-key", "--key", key])
                 .context("cannot read --key; its password belongs in COSIGN_PASSWORD")?;

@@ -5,7 +5,6 @@ mod book;
 mod commands;
 mod differences;
 mod full_tier;
-mod released;
 mod terms;
 
 use std::path::PathBuf;

@@ -15,7 +15,7 @@ fn manual_for_machines_works_from_the_installation_to_the_runbooks() -> Result<(
     ))
     .env(
         "QUORATE_EARLIER_BIN",
-        released::latest()?.directory.join("quorate"),
+        released::directory()?.join("quorate"),
     )
     .env("PROMETHEUS_BIN", debian::prometheus(&Progress::default())?)
     .status()?;

@@ -21,7 +21,7 @@ use quorate_testkit::cluster::{self, Layout, network};
 use quorate_testkit::peers::{Process, ports, wait_for};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::package_root::PackageRoot;
-use quorate_testkit::tools::{self, clients, conda};
+use quorate_testkit::tools::{self, clients};
 use xtask::release::VERSION;
 
 const REGISTRY: &str = "bin/docker-registry";
@@ -38,8 +38,8 @@ impl User {
         let programs = [
             clients::helm(progress)?,
             tools::kubectl()?,
-            conda::COSIGN.program()?,
-            conda::CRANE.program()?,
+            tools::of_run("cosign")?,
+            tools::of_run("crane")?,
         ];
         let path = programs
             .iter()

@@ -144,8 +144,6 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long chart_upgrades::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
-    Long released::earlier_operators_are_upgraded "the operators and servers of the earlier releases are upgraded";
-    Long released::earlier_tenants_keep_working "the applications of the earlier releases' tenants keep their logins and locks through the upgrade";
     Long released::rollback::documented_steps_work "an upgrade from the last release and the changelog's rollback, under load, with TLS, tenants and a backup";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";

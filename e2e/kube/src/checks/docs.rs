@@ -201,8 +201,7 @@ fn block_runner(context: &CheckContext<'_>) -> Result<BlockRunner> {
 fn helm(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let values = place.directory().join(IMAGES);
     fs::write(&values, install::values(context.zke.kubectl)?.to_string())?;
-    let program = clients::locate("helm").ok().or_else(|| shell::find("helm"));
-    let program = program.context("no helm; `quorate-e2e deps` brings one")?;
+    let program = clients::helm(context.progress)?;
     let script = format!(
         "#!/bin/sh\ncase \"$*\" in\n\
          *charts/quorate-operator*) exec {program} \"$@\" --values {values} ;;\n\

@@ -27,7 +27,7 @@ pub(super) struct Endpoint {
     pub(super) hinted_zone: String,
 }
 
-/// Reads the connect string from the ensemble's ConfigMap, because an older CRD may lack `status.connectString`.
+/// Reads the connect string from the ensemble's ConfigMap.
 fn connect_string(zke: &Zke<'_>) -> Result<String> {
     let name = format!("{}-connect", zke.name);
     let map = zke.kubectl.get(zke.namespace, &["configmap", &name])?;

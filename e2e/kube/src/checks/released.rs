@@ -7,14 +7,12 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::progress::PollResult;
-use quorate_testkit::released::{self, Release};
 use serde_json::{Value, json};
 
 use super::backups::{begin, delete, on_volume, with_volume};
 use super::faults::check_writes;
 use super::lock_holder::with_lock;
-use super::tenants::{Neighbours, upgrade_tenants_from};
-use super::validation::set;
+use super::tenants::Neighbours;
 use super::versions::{Versions, image_value, with_release};
 use super::{CheckContext, READY_LIMIT, published};
 use crate::zke::{Zke, is_ready, role};
@@ -23,38 +21,12 @@ use crate::{CLIENT_PORT, OPERATOR_NAMESPACE, connect};
 /// An image that no node has, and that is never pulled.
 const BROKEN_IMAGE: &str = "quorate.dev/absent:1";
 
-/// The first release that has tenants.
-const FIRST_WITH_TENANTS: &str = "ab81d403";
-
 pub(super) fn operator_is_upgraded(context: &CheckContext<'_>) -> Result<String> {
-    upgrade_from(context, &released::latest()?)
+    with_release(context, |versions| upgrade(context, versions))
 }
 
-pub(super) fn earlier_operators_are_upgraded(context: &CheckContext<'_>) -> Result<String> {
-    with_all_but_last(&released::all()?, |release| upgrade_from(context, release))
-}
-
-pub(super) fn earlier_tenants_keep_working(context: &CheckContext<'_>) -> Result<String> {
-    let releases = released::since(FIRST_WITH_TENANTS)?;
-    with_all_but_last(&releases, |release| upgrade_tenants_from(context, release))
-}
-
-/// Runs `check` with each of `releases` except the last, which the short checks cover, and joins the summaries.
-fn with_all_but_last(
-    releases: &[Release],
-    check: impl Fn(&Release) -> Result<String>,
-) -> Result<String> {
-    let (_, earlier) = releases.split_last().context("no release")?;
-    let summaries = earlier.iter().map(check);
-    Ok(summaries.collect::<Result<Vec<_>>>()?.join("; "))
-}
-
-fn upgrade_from(context: &CheckContext<'_>, release: &Release) -> Result<String> {
-    with_release(context, release, |versions| upgrade(context, versions))
-}
-
-/// The released operator creates two ensembles. The current one takes them over and publishes their connect strings
-/// without a restart, keeps a broken default image from reaching both, and rolls out the current server.
+/// The released operator creates two ensembles. The current one takes them over without a restart,
+/// keeps a broken default image from reaching both, and rolls out the current server.
 fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
     let install = |changes: Value| versions.install_current(context, &changes);
     let server = image_value(&versions.old.server)?;
@@ -63,37 +35,28 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         let [minimal, full] = &both;
         let upgrade = || {
             let before = [state(&minimal.zke)?, state(&full.zke)?];
-            // First under the released CRD, then under the current one.
-            for (crd, after) in [(false, "1h"), (true, "2h")] {
-                install(json!({ "serverImage": server, "crds.install": crd }))?;
-                for (each, before) in both.iter().zip(&before) {
-                    let zke = &each.zke;
-                    // Once the new generation is ready, the current operator must have reconciled the ensemble.
-                    zke.patch(&json!({ "voters": { "replaceUnavailableAfter": after } }))?;
-                    zke.wait_ready(context.progress, READY_LIMIT)?;
-                    published::wait_serving(each)?;
-                    // The CRDs before 0.3.0 prune the connect string from the status.
-                    if crd {
-                        published::ensure_consistent(each)?;
-                    }
-                    let now = state(zke)?;
-                    ensure!(
-                        now == *before,
-                        "{} changed from {before} to {now}",
-                        zke.name
-                    );
-                }
+            install(json!({ "serverImage": server }))?;
+            for (each, before) in both.iter().zip(&before) {
+                let zke = &each.zke;
+                // Once the new generation is ready, the current operator must have reconciled the ensemble.
+                zke.patch(&json!({ "voters": { "replaceUnavailableAfter": "1h" } }))?;
+                zke.wait_ready(context.progress, READY_LIMIT)?;
+                published::wait_serving(each)?;
+                published::ensure_consistent(each)?;
+                let now = state(zke)?;
+                ensure!(
+                    now == *before,
+                    "{} changed from {before} to {now}",
+                    zke.name
+                );
             }
-            // Early operators made the StatefulSet the owner of these claims. Deleting the StatefulSet must not delete the data.
+            // Deleting the StatefulSet must not delete the data.
             minimal.replacing("pods", || minimal.delete_all("statefulsets", &[]))?;
             minimal.wait_healthy(3)?;
             install(json!({ "serverImage": image_value(BROKEN_IMAGE)? }))?;
             broken_image_stops(context, &both)?;
             full.replacing("pods", || minimal.replacing("pods", || install(json!({}))))?;
             minimal.wait_healthy(3)?;
-            // The first release has no backups.
-            full.zke
-                .patch(&json!({ "backup": on_volume("released") }))?;
             full.wait_healthy(5)?;
             full.wait_condition("BackupHealthy", "True").map(drop)
         };
@@ -151,7 +114,7 @@ fn broken_image_stops(context: &CheckContext<'_>, both: &[CheckContext<'_>]) -> 
 
 /// Creates a minimal ensemble and one with most features of the release, and waits until both are ready.
 fn create_ensembles<'a>(context: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2]> {
-    let mut full = json!({
+    let full = json!({
         "voters": {
             "storage": { "size": "1Gi" },
             "resources": { "limits": { "memory": "512Mi" } },
@@ -162,16 +125,8 @@ fn create_ensembles<'a>(context: &CheckContext<'a>) -> Result<[CheckContext<'a>;
         "config": { "maxClientCnxns": "100" },
         "listeners": [{ "name": "inside", "type": "ClusterIP" }],
         "networkPolicy": {},
+        "backup": on_volume("released"),
     });
-    let crd = context
-        .zke
-        .kubectl
-        .get("default", &["crd", "zkensembles.quorate.dev"])?;
-    let backup = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/backup";
-    let has_backups = crd.pointer(backup).is_some();
-    if has_backups {
-        set(&mut full, "/backup", on_volume("released"))?;
-    }
     let minimal = json!({
         "voters": { "storage": { "size": "1Gi" } },
         "volumes": { "whenDeleted": "Delete", "whenScaled": "Delete" },
@@ -191,9 +146,7 @@ fn create_ensembles<'a>(context: &CheckContext<'a>) -> Result<[CheckContext<'a>;
         created.apply_ready(&manifest).map(|()| created)
     };
     let (minimal, full) = (create("minimal", minimal)?, create("full", full)?);
-    if has_backups {
-        full.wait_condition("BackupHealthy", "True")?;
-    }
+    full.wait_condition("BackupHealthy", "True")?;
     Ok([minimal, full])
 }
 

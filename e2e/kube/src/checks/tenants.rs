@@ -12,7 +12,7 @@ use serde_json::json;
 pub(super) use self::applications::solr_and_kafka_share_an_ensemble;
 pub(super) use self::neighbours::Neighbours;
 use self::tenant::{Tenant, ensure_refused};
-pub(super) use self::upgrade::{released_tenants_keep_working, upgrade_tenants_from};
+pub(super) use self::upgrade::released_tenants_keep_working;
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::ownership::TENANT_CRD;
 use crate::{OPERATOR_NAMESPACE, connect};

@@ -1,7 +1,7 @@
-//! Installs the chart of a release in place of the current one, for the checks that upgrade from it.
+//! Installs the chart of the previous release in place of the current one, for the checks that upgrade from it.
 
 use anyhow::{Context, Result};
-use quorate_testkit::released::Release;
+use quorate_testkit::released;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
@@ -37,15 +37,14 @@ impl Versions {
     }
 }
 
-/// Runs `work` with the chart, the CRDs and the operator of `release`, and then installs the current ones again.
+/// Runs `work` with the chart, the CRDs and the operator of the previous release, and then installs the current ones again.
 pub(super) fn with_release(
     context: &CheckContext<'_>,
-    release: &Release,
     work: impl FnOnce(&Versions) -> Result<String>,
 ) -> Result<String> {
     let kubectl = context.zke.kubectl;
     let versions = Versions {
-        old: images::load_from(context.progress, context.layout, &release.directory)?,
+        old: images::load_from(context.progress, context.layout, &released::directory()?)?,
         new: images::load(context.progress, context.layout)?,
         values: NamedTempFile::new()?,
     };
@@ -54,13 +53,12 @@ pub(super) fn with_release(
     remove(kubectl)?;
     let Images { server, operator } = &versions.old;
     let images = json!({ "image": image_value(operator)?, "serverImage": image_value(server)? });
-    let chart = release.directory.join(CHART);
+    let chart = released::directory()?.join(CHART);
     let done =
         again(kubectl, &chart, versions.values.path(), &images).and_then(|()| work(&versions));
     versions.install_current(context, &json!({}))?;
     reset_ensemble(context)?;
-    done.map(|summary| format!("from {}: {summary}", release.commit))
-        .with_context(|| format!("from {}", release.commit))
+    done
 }
 
 /// The chart's value for an image reference.

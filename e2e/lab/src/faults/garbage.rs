@@ -306,10 +306,8 @@ fn quorum_packets() -> Vec<Packet> {
         instance: None,
         supports_heartbeats: false,
         supports_keeper: false,
-        supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
-        supports_probes: false,
         wants_log: false,
     };
     vec![

@@ -18,7 +18,7 @@ use quorate_testkit::applications::sources;
 use quorate_testkit::peers::apache;
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
-use quorate_testkit::tools::go_compiler;
+use quorate_testkit::tools;
 use serde_json::Value;
 
 use super::result::{TestResult, TestResults};
@@ -51,7 +51,7 @@ pub fn run(
     workspace: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
-    let go = go_compiler::locate()?;
+    let go = tools::of_run("go")?;
     let copy = copy_of_module(&go, workspace.path())?;
     let mut command = Command::new(&go);
     command

@@ -28,10 +28,10 @@ pub fn answer(login: &Login, challenge: &[u8]) -> Option<DigestResponse> {
     let secret = Md5::digest(format!("{user}:{realm}:{}", login.password));
     let mut key = secret.to_vec();
     key.extend_from_slice(format!(":{nonce}:{CNONCE}").as_bytes());
-    let key = hex(&Md5::digest(key));
+    let key = hex::encode(Md5::digest(key));
     let proof = |method: &str| {
-        let target = hex(&Md5::digest(format!("{method}:{uri}")));
-        hex(&Md5::digest(format!(
+        let target = hex::encode(Md5::digest(format!("{method}:{uri}")));
+        hex::encode(Md5::digest(format!(
             "{key}:{nonce}:{COUNT}:{CNONCE}:auth:{target}"
         )))
     };
@@ -63,8 +63,4 @@ pub fn shape(token: &[u8]) -> String {
 fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("{name}=\""))?;
     rest.split_once('"').map(|(value, _)| value)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -143,7 +143,7 @@ impl Pod {
     }
 
     fn form(&self, ensemble: &str) -> Result<(u16, Value)> {
-        self.http(&format!("POST /v1/form?ensembleId={ensemble}"), "")
+        self.http(&format!("POST /v1/bootstrap?ensembleId={ensemble}"), "")
     }
 
     fn reconfig(&self, body: &Value) -> Result<(u16, Value)> {
@@ -244,7 +244,7 @@ impl PodFixture {
         Ok(())
     }
 
-    /// Starts servers 1 to 3, bootstraps them through `POST /v1/form`, and waits until they serve.
+    /// Starts servers 1 to 3, bootstraps them through `POST /v1/bootstrap`, and waits until they serve.
     fn formed(&mut self) -> Result<()> {
         let list = self.list(&[1, 2, 3]);
         self.start(&[1, 2, 3], &list)?;
@@ -262,7 +262,9 @@ impl PodFixture {
         for id in 1..=3 {
             let (code, answer) = self.pod(id)?.form(ENSEMBLE)?;
             // Server 3 may refuse the bootstrap with 409, because it may already have joined the quorum of servers 1 and 2.
-            ensure!(code == 200 && field(&answer, "formed") == true || id == 3 && code == 409);
+            ensure!(
+                code == 200 && field(&answer, "bootstrapped") == true || id == 3 && code == 409
+            );
         }
         self.wait_serving(&[1, 2, 3])?;
         for id in 1..=3 {
@@ -270,7 +272,7 @@ impl PodFixture {
             ensure!(field(&pod.status()?, "history") == "whole");
             let (code, answer) = pod.form(ENSEMBLE)?;
             ensure!(
-                code == 200 && field(&answer, "formed") == true,
+                code == 200 && field(&answer, "bootstrapped") == true,
                 "again: {answer}"
             );
         }

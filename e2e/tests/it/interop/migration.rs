@@ -76,7 +76,7 @@ fn voters_migrate_from_apache_to_quorate_and_back_without_losing_sessions_or_wri
     move_vote(&mut old, &mut new, first)?;
     let server = new.server(first)?;
     ask(server, "action=release", "withdraw its vote first")?;
-    ask(server, "action=withdraw&life=other", "has restarted")?;
+    ask(server, "action=withdraw&instanceId=other", "has restarted")?;
     ask(server, "action=withdraw", "\"restarts\":true")?;
     wait_as(server, 100 + i64::from(first))?;
     ask(server, "action=release&generation=2", "\"restarts\":false")?;

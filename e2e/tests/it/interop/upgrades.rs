@@ -1,4 +1,4 @@
-//! Tests that data directories move between this version, each release and Apache, under load. No write may be lost,
+//! Tests that data directories move between this version, the previous release and Apache, under load. No write may be lost,
 //! and no server may report damage, refuse a leader, or need manual intervention.
 
 mod formats;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_lab::lab::{Lab, alarms};
 use quorate_testkit::peers::{Kind, Settings, admin};
-use quorate_testkit::released::{self, Release};
+use quorate_testkit::released;
 
 /// Pause of a writer after each write.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -20,9 +20,9 @@ const BETWEEN: u64 = 150;
 const MISSED: u64 = 700;
 
 #[derive(Debug, Clone, Copy)]
-enum Version<'a> {
+enum Version {
     Current,
-    Released(&'a Release),
+    Released,
     Apache,
 }
 
@@ -34,7 +34,7 @@ enum Stop {
 
 /// Runs `scenario` under load on servers that begin with `version`, and checks the writes and the logs.
 fn under_load(
-    version: Version<'_>,
+    version: Version,
     servers: usize,
     scenario: impl FnOnce(&mut Lab) -> Result<()>,
 ) -> Result<()> {
@@ -61,11 +61,11 @@ fn under_load(
 }
 
 /// Starts the stopped servers with `version`, and waits until all serve.
-fn start_as(lab: &mut Lab, version: Version<'_>) -> Result<()> {
+fn start_as(lab: &mut Lab, version: Version) -> Result<()> {
     let (kind, binary) = match version {
         Version::Current => (Kind::Quorate, None),
         Version::Apache => (Kind::Apache, None),
-        Version::Released(release) => (Kind::Quorate, Some(release.directory.join("quorate"))),
+        Version::Released => (Kind::Quorate, Some(released::directory()?.join("quorate"))),
     };
     for server in lab.ensemble.servers.iter_mut().filter(|s| !s.is_started()) {
         server.become_kind(kind)?;
@@ -75,7 +75,7 @@ fn start_as(lab: &mut Lab, version: Version<'_>) -> Result<()> {
     lab.start_servers()
 }
 
-fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version<'_>) -> Result<()> {
+fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version) -> Result<()> {
     match stop {
         Stop::Clean => ids.iter().try_for_each(|id| lab.terminate(*id))?,
         Stop::Kill => lab.kill(ids)?,
@@ -86,7 +86,7 @@ fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version<'_>) -> Resul
 }
 
 /// Switches servers to the version `other` and back: first a follower, whose epoch stays the same, then the leader, then all.
-fn round_trips(other: Version<'_>, servers: usize) -> Result<()> {
+fn round_trips(other: Version, servers: usize) -> Result<()> {
     under_load(Version::Current, servers, |lab| {
         for stop in [Stop::Clean, Stop::Kill] {
             let all = lab.ensemble.restart_order()?;
@@ -108,7 +108,7 @@ fn check_one_lineage(lab: &Lab) -> Result<()> {
     for server in &lab.ensemble.servers {
         let status = admin::status(server.admin_address())?;
         ensure!(
-            status.blocker.is_none() && status.forks.as_ref().is_none_or(Vec::is_empty),
+            status.blocker.is_none() && status.forks.is_empty(),
             "{status:?}"
         );
         lineages.push(status.lineage.map(|lineage| lineage.id));
@@ -122,9 +122,9 @@ fn check_one_lineage(lab: &Lab) -> Result<()> {
 }
 
 /// Upgrades, downgrades and upgrades again, one server at a time. Each server misses `missed` writes.
-fn roll(released: Version<'_>, leader_first: bool, missed: u64) -> Result<()> {
-    under_load(released, 3, |lab| {
-        for version in [Version::Current, released, Version::Current] {
+fn roll(leader_first: bool, missed: u64) -> Result<()> {
+    under_load(Version::Released, 3, |lab| {
+        for version in [Version::Current, Version::Released, Version::Current] {
             let mut order = lab.ensemble.restart_order()?;
             if leader_first {
                 order.reverse();
@@ -143,12 +143,6 @@ fn roll(released: Version<'_>, leader_first: bool, missed: u64) -> Result<()> {
     })
 }
 
-fn with_each_release(test: impl Fn(Version<'_>) -> Result<()>) -> Result<()> {
-    let releases = released::all()?;
-    let with = |release: &Release| test(Version::Released(release)).context(release.commit);
-    releases.iter().try_for_each(with)
-}
-
 #[test]
 fn standalone_data_directory_survives_round_trip_through_apache() -> Result<()> {
     round_trips(Version::Apache, 1)
@@ -160,23 +154,23 @@ fn ensemble_data_directories_survive_round_trip_through_apache() -> Result<()> {
 }
 
 #[test]
-fn standalone_data_directory_survives_round_trip_through_each_release() -> Result<()> {
-    with_each_release(|release| round_trips(release, 1))
+fn standalone_data_directory_survives_round_trip_through_the_previous_release() -> Result<()> {
+    round_trips(Version::Released, 1)
 }
 
 #[test]
-fn ensemble_data_directories_survive_round_trip_through_each_release() -> Result<()> {
-    with_each_release(|release| round_trips(release, 3))
+fn ensemble_data_directories_survive_round_trip_through_the_previous_release() -> Result<()> {
+    round_trips(Version::Released, 3)
 }
 
 #[test]
 fn rolling_upgrade_downgrade_and_upgrade_leave_all_servers_with_same_data_history_id() -> Result<()>
 {
-    with_each_release(|release| roll(release, false, 1))
+    roll(false, 1)
 }
 
 #[test]
 fn rolling_upgrade_under_load_succeeds_with_leader_restarted_first_and_lagging_servers()
 -> Result<()> {
-    with_each_release(|release| roll(release, true, MISSED))
+    roll(true, MISSED)
 }

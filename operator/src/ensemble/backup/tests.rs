@@ -68,9 +68,6 @@ fn gap_makes_the_condition_false_for_an_hour_and_is_named_until_it_expires() {
             )
         );
     }
-    let (status, _, message) = reported(|report| report.gaps = None);
-    assert_eq!(status, ConditionStatus::True);
-    assert_eq!(message, "s3://backups/demo has the latest writes");
 }
 
 #[test]

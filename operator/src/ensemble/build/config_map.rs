@@ -17,7 +17,6 @@ use quorate_zoo_cfg::{keys, kubernetes};
 use sha2::{Digest, Sha256};
 
 pub use self::file_settings::FileSettings;
-use super::fingerprint::is_legacy_hash;
 use super::volumes::{DATA_DIR, LOG_DIR};
 use super::{Zones, auth, labels, properties, tls};
 use crate::ensemble::membership::{CLIENT_PORT, Membership, with_client_address};
@@ -26,17 +25,11 @@ use crate::ensemble::validate::ValidatedEnsemble;
 /// Name of the pod volume with the ConfigMap.
 pub(in crate::ensemble) const CONF_VOLUME: &str = "conf";
 
-/// The file name in the mounted directory, and the ConfigMap key that the pods of earlier releases share.
+/// The file name in the mounted directory, and the ConfigMap key under which people find the desired settings.
 pub(super) const FILE_NAME: &str = "zoo.cfg";
 
 /// The file on the data volume in which a server stores its latest known membership.
 const MEMBERS_FILE: &str = "/data/members";
-
-/// Settings that servers reload at runtime, but that older operator versions treated as requiring a restart.
-const LEGACY_RESTART_KEYS: [&str; 2] = [
-    "DigestAuthenticationProvider.superDigest",
-    "quorate.operatorDigest",
-];
 
 /// Number of leading SHA-256 bytes that form a settings revision (the hash of the runtime-reloadable settings).
 const REVISION_BYTES: usize = 16;
@@ -61,14 +54,9 @@ pub(super) fn config_map(
 }
 
 /// Renders the `zoo.cfg` settings that take effect only on restart; their fingerprint goes into the pod template.
-///
-/// If an older operator version wrote `config_hash`, the result also includes the password digests, as it did in that
-/// version. An operator upgrade therefore restarts no pod, and the old template is replaced when a digest changes.
-pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) -> String {
-    let is_earlier = is_legacy_hash(config_hash);
-    let stays = |key: &str| is_earlier && LEGACY_RESTART_KEYS.contains(&normalize_key(key));
+pub(super) fn restart_settings(ensemble: &ValidatedEnsemble) -> String {
     let settings = settings(ensemble).into_iter();
-    lines(settings.filter(|(key, _)| !is_runtime(key) || stays(key)))
+    lines(settings.filter(|(key, _)| !is_runtime(key)))
 }
 
 /// Returns the settings revision: a hash of the settings that servers reload at runtime.
@@ -83,9 +71,7 @@ pub fn revision(ensemble: &ValidatedEnsemble) -> String {
     if let phase @ (PeerTlsPhase::Accept | PeerTlsPhase::Prefer) = ensemble.tls.peer_phase {
         push_line(&mut text, &format!("{phase:?}"));
     }
-    let hash = Sha256::digest(text);
-    let bytes = hash.iter().take(REVISION_BYTES);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(text).split_at(REVISION_BYTES).0)
 }
 
 fn is_runtime(key: &str) -> bool {
@@ -254,7 +240,6 @@ fn push_line(text: &mut String, line: &str) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fingerprint;
     use super::*;
     use crate::fixtures::{valid, valid_from_ensemble};
     use quorate_crd::ClientTlsMode;
@@ -277,24 +262,12 @@ mod tests {
         }
     }
 
-    /// The hard-coded config hash and fingerprint are the values that older operator versions computed for this
-    /// fixture.
     #[test]
-    fn operator_password_rotation_changes_only_pod_templates_from_older_operator_versions() {
+    fn operator_password_rotation_changes_the_revision_and_no_restart_setting() {
         let ensemble = valid(3);
         let mut rotated = ensemble.clone();
         rotated.operator_digest = "quorate-operator:another".to_owned();
-        let restart = |ensemble: &ValidatedEnsemble, config_hash: &str| {
-            fingerprint::of_text(&restart_settings(ensemble, config_hash))
-        };
-        let earlier = "a8d8ac3cbdeafcf4";
-        assert_eq!(restart(&ensemble, earlier), "b3632ba8dd8cb03b");
-        assert_ne!(restart(&rotated, earlier), "b3632ba8dd8cb03b");
-        let config_hash = revision(&ensemble);
-        assert_eq!(
-            restart(&ensemble, &config_hash),
-            restart(&rotated, &config_hash)
-        );
-        assert_ne!(config_hash, revision(&rotated));
+        assert_eq!(restart_settings(&ensemble), restart_settings(&rotated));
+        assert_ne!(revision(&ensemble), revision(&rotated));
     }
 }

@@ -21,15 +21,6 @@ pub(super) fn of_json(value: &impl Serialize) -> String {
     of_text(&serde_json::json!(value).to_string())
 }
 
-/// Length in hex digits of the settings hash that older operator versions wrote to pod templates.
-const LEGACY_REVISION_LEN: usize = 16;
-
-/// Whether an older operator version wrote `config_hash`, the settings hash in a pod template. Such a template is kept
-/// as it is until it has to change for another reason.
-pub(super) fn is_legacy_hash(config_hash: &str) -> bool {
-    config_hash.len() == LEGACY_REVISION_LEN
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

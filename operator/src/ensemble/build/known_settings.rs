@@ -59,11 +59,7 @@ impl KnownSettings {
 
 /// Hashes a setting's value to one byte: enough to detect nearly every change, too little to verify a guessed password.
 fn hash(value: &str) -> String {
-    let hash = Sha256::digest(value);
-    hash.iter()
-        .take(1)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(Sha256::digest(value).split_at(1).0)
 }
 
 #[cfg(test)]

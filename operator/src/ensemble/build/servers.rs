@@ -24,18 +24,6 @@ use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 /// voters, because scaling must not change the pod template.
 const DOMAINS_MIN: i32 = 3;
 
-/// Suffix of a pod template's settings hash, which marks that the template has `nodeTaintsPolicy: Honor`. Templates
-/// from older operator versions lack it, and are kept until they have to change for another reason.
-const HONORS_TAINTS_SUFFIX: &str = "-taints";
-
-/// Part of a pod template's settings hash, which marks that the template mounts a `zoo.cfg` of its own. Templates from
-/// older operator versions share one file.
-pub(super) const OWN_FILE_MARK: &str = "-file";
-
-/// Part of a pod template's settings hash, which marks that the template has the labels of the connect string's
-/// addresses, and the voters' anti-affinity.
-const NODES_MARK: &str = "-nodes";
-
 /// The well-known node label for the availability zone.
 const NODE_ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
@@ -91,17 +79,13 @@ impl ServerGroup<'_> {
     }
 
     /// Returns the labels that the operator sets on this group's pods.
-    pub(super) fn labels(
-        self,
-        ensemble: &ValidatedEnsemble,
-        config_hash: &str,
-    ) -> BTreeMap<String, String> {
+    pub(super) fn labels(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
         let mut labels = match self {
             Self::Voters => labels::pod(ensemble, Role::Voter, None),
             Self::Observers(group) => labels::pod(ensemble, Role::Observer, Some(&group.zone)),
             Self::Backup => labels::pod(ensemble, Role::Backup, None),
         };
-        if config_hash.contains(NODES_MARK) {
+        if self.serves_clients() {
             let keys = labels::ADDRESS_LABELS.into_iter().take(ADDRESS_COUNT);
             labels.extend(keys.map(|key| (key.to_owned(), "true".to_owned())));
         }
@@ -144,30 +128,15 @@ impl ServerGroup<'_> {
         labels
     }
 
-    /// Returns the config hash for a new pod template: `revision` (the hash of the runtime-reloadable settings), plus
-    /// the marks of the features that older templates lack.
+    /// Returns the config hash for a new pod template: `revision` (the hash of the runtime-reloadable settings) and a
+    /// suffix. The suffix is not parsed, but another one would change the templates, and so restart their pods.
     pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
-        let mut revision = revision + OWN_FILE_MARK;
-        if self.serves_clients() {
-            revision += NODES_MARK;
-        }
-        match self.spreads_strictly(ensemble) {
-            true => revision + HONORS_TAINTS_SUFFIX,
-            false => revision,
-        }
-    }
-
-    /// Whether `config_hash` marks a pod template from an older operator version, which differs from what this version
-    /// builds for the same spec.
-    pub(in crate::ensemble) fn is_legacy_template(
-        self,
-        ensemble: &ValidatedEnsemble,
-        config_hash: &str,
-    ) -> bool {
-        let lacks_taints =
-            self.spreads_strictly(ensemble) && !config_hash.ends_with(HONORS_TAINTS_SUFFIX);
-        let lacks_nodes = self.serves_clients() && !config_hash.contains(NODES_MARK);
-        !config_hash.contains(OWN_FILE_MARK) || lacks_taints || lacks_nodes
+        let suffix = match self {
+            Self::Backup => "-file",
+            Self::Voters if self.spreads_strictly(ensemble) => "-file-nodes-taints",
+            Self::Voters | Self::Observers(_) => "-file-nodes",
+        };
+        revision + suffix
     }
 
     /// Whether a pod stays pending rather than violate the spread over zones and nodes.
@@ -178,13 +147,9 @@ impl ServerGroup<'_> {
     /// Returns the user's affinity, plus the voters' preference for separate nodes. The scheduler ignores all soft spread
     /// constraints of a pod on a node that lacks the label of one, so they alone do nothing in a cluster without zones. A
     /// preference never keeps a pod from the node that has its volume.
-    pub(super) fn affinity(
-        self,
-        ensemble: &ValidatedEnsemble,
-        config_hash: &str,
-    ) -> Option<Affinity> {
+    pub(super) fn affinity(self, ensemble: &ValidatedEnsemble) -> Option<Affinity> {
         let mut affinity = self.user_template(ensemble).affinity.clone();
-        if matches!(self, Self::Voters) && config_hash.contains(NODES_MARK) {
+        if matches!(self, Self::Voters) {
             let apart = affinity
                 .get_or_insert_default()
                 .pod_anti_affinity
@@ -213,9 +178,7 @@ impl ServerGroup<'_> {
     pub(super) fn spread_constraints(
         self,
         ensemble: &ValidatedEnsemble,
-        config_hash: &str,
     ) -> Vec<TopologySpreadConstraint> {
-        let honors_taints = config_hash.ends_with(HONORS_TAINTS_SUFFIX);
         let over = |topology_key: &str, strictly: bool| TopologySpreadConstraint {
             topology_key: topology_key.to_owned(),
             max_skew: 1,
@@ -223,7 +186,7 @@ impl ServerGroup<'_> {
             min_domains: strictly.then_some(DOMAINS_MIN),
             // By default a tainted node counts as a topology domain with zero voters, so `maxSkew: 1` would allow only
             // one voter in each other domain.
-            node_taints_policy: (strictly && honors_taints).then(|| "Honor".to_owned()),
+            node_taints_policy: strictly.then(|| "Honor".to_owned()),
             when_unsatisfiable: if strictly {
                 "DoNotSchedule".to_owned()
             } else {

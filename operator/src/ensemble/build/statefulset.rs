@@ -21,7 +21,7 @@ use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 use super::config_map::{CONF_VOLUME, FILE_NAME};
 use super::containers::{field_env, non_empty, pod_name_env, probe, restricted_security_context};
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
-use super::servers::{OWN_FILE_MARK, ServerGroup};
+use super::servers::ServerGroup;
 use super::volumes::{data_mounts, mount};
 use super::{
     ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
@@ -70,11 +70,11 @@ impl ConfigFile {
             .iter()
             .flatten()
             .find(|v| v.name == CONF_VOLUME)?;
-        let item = volume.config_map.as_ref()?.items.iter().flatten().next();
-        Some(item.map_or(FILE_NAME, |item| &item.key).to_owned())
+        let item = volume.config_map.as_ref()?.items.as_ref()?.first()?;
+        Some(item.key.clone())
     }
 
-    /// Returns the keys that a desired template can mount: the shared one and its own.
+    /// Returns the keys of the files with the desired settings: the one that people read, and the one that pods mount.
     pub(in crate::ensemble) fn desired_keys(ensemble: &ValidatedEnsemble) -> [String; 2] {
         [FILE_NAME.to_owned(), own_key(ensemble)]
     }
@@ -83,7 +83,7 @@ impl ConfigFile {
 /// Returns the key of the file with the desired settings. It includes the namespace, so that a clone never starts with
 /// the original's file from a kubelet's cache.
 fn own_key(ensemble: &ValidatedEnsemble) -> String {
-    let settings = config_map::restart_settings(ensemble, OWN_FILE_MARK);
+    let settings = config_map::restart_settings(ensemble);
     format!(
         "{}.{}.cfg",
         fingerprint::of_text(&settings),
@@ -117,7 +117,7 @@ pub(super) fn stateful_set(
     let template = pod_template(ensemble, servers, config_hash);
     let templates = servers.claim_templates(ensemble, claims);
     let mut metadata = labels::metadata(ensemble, servers.set_name(ensemble));
-    let settings = config_map::restart_settings(ensemble, config_hash);
+    let settings = config_map::restart_settings(ensemble);
     let known = known.with(&fingerprint::of_text(&settings), &settings);
     let annotations = [
         (TEMPLATE_ANNOTATION, fingerprint::of_json(&template)),
@@ -171,7 +171,7 @@ pub(super) fn pod_template(
     servers: ServerGroup<'_>,
     config_hash: &str,
 ) -> PodTemplateSpec {
-    let config = fingerprint::of_text(&config_map::restart_settings(ensemble, config_hash));
+    let config = fingerprint::of_text(&config_map::restart_settings(ensemble));
     let additions = servers.user_template(ensemble);
     let mut annotations = additions.annotations.clone();
     annotations.insert(CONFIG_ANNOTATION.to_owned(), config);
@@ -180,10 +180,10 @@ pub(super) fn pod_template(
         annotations.insert(RESTARTED_AT_ANNOTATION.to_owned(), restarted_at.clone());
     }
     let parts = backup::parts(ensemble, servers);
-    let server = server_container(ensemble, servers, config_hash);
-    let mut volumes = volumes(ensemble, servers, config_hash);
+    let server = server_container(ensemble, servers);
+    let mut volumes = volumes(ensemble, servers);
     volumes.extend(parts.volumes);
-    let of_pod = labels::merge(&parts.labels, servers.labels(ensemble, config_hash));
+    let of_pod = labels::merge(&parts.labels, servers.labels(ensemble));
     let before = [
         containers::extra(additions, &additions.init_containers),
         parts.init_containers,
@@ -207,10 +207,10 @@ pub(super) fn pod_template(
             termination_grace_period_seconds: Some(grace_period_s.into()),
             node_selector: non_empty(&servers.node_selector(ensemble), BTreeMap::is_empty),
             tolerations: non_empty(&additions.tolerations, Vec::is_empty),
-            affinity: servers.affinity(ensemble, config_hash),
+            affinity: servers.affinity(ensemble),
             priority_class_name: additions.priority_class_name.clone(),
             image_pull_secrets: non_empty(&additions.image_pull_secrets, Vec::is_empty),
-            topology_spread_constraints: Some(servers.spread_constraints(ensemble, config_hash)),
+            topology_spread_constraints: Some(servers.spread_constraints(ensemble)),
             init_containers: non_empty(&before, Vec::is_empty),
             containers: [vec![server], parts.sidecars, sidecars].concat(),
             volumes: Some(volumes),
@@ -219,11 +219,7 @@ pub(super) fn pod_template(
     }
 }
 
-fn volumes(
-    ensemble: &ValidatedEnsemble,
-    servers: ServerGroup<'_>,
-    config_hash: &str,
-) -> Vec<Volume> {
+fn volumes(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<Volume> {
     let item = |path| KeyToPath {
         key: own_key(ensemble),
         path,
@@ -239,33 +235,25 @@ fn volumes(
         config_map: Some(ConfigMapVolumeSource {
             name: ensemble.config_name(),
             default_mode: Some(0o444),
-            items: config_hash
-                .contains(OWN_FILE_MARK)
-                .then(|| paths.map(item).into()),
+            items: Some(paths.map(item).into()),
             ..ConfigMapVolumeSource::default()
         }),
         ..Volume::default()
     };
     std::iter::once(conf)
         .chain(servers.ephemeral_volume(ensemble))
-        .chain(tls::volume(ensemble, config_hash))
+        .chain(tls::volume(ensemble))
         .chain(auth::volumes(ensemble))
         .chain(files::volumes(servers.user_template(ensemble)))
         .collect()
 }
 
-fn server_container(
-    ensemble: &ValidatedEnsemble,
-    servers: ServerGroup<'_>,
-    config_hash: &str,
-) -> Container {
-    let mut env = vec![pod_name_env("POD_NAME")];
-    let conf_file = if config_hash.contains(OWN_FILE_MARK) {
-        env.push(field_env(NAMESPACE_VARIABLE, "metadata.namespace"));
-        format!("{CONF_DIR}/$({NAMESPACE_VARIABLE})/{FILE_NAME}")
-    } else {
-        format!("{CONF_DIR}/{FILE_NAME}")
-    };
+fn server_container(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Container {
+    let mut env = vec![
+        pod_name_env("POD_NAME"),
+        field_env(NAMESPACE_VARIABLE, "metadata.namespace"),
+    ];
+    let conf_file = format!("{CONF_DIR}/$({NAMESPACE_VARIABLE})/{FILE_NAME}");
     // The image's entry point is the server binary; the kubelet, not a shell, expands $(POD_NAME).
     let host = ensemble.host_of("$(POD_NAME)");
     let id_base = servers.id_base(ensemble).to_string();

@@ -426,9 +426,9 @@ fn default_pods_have_no_extra_volume_types_env_containers_or_host_access() {
     }
 }
 
-/// Pins the config hashes and template fingerprints of earlier operators, so that an operator upgrade restarts no server.
+/// Pins the template fingerprints of the previous release, so that an operator upgrade restarts no server.
 #[test]
-fn template_fingerprints_of_earlier_releases_are_unchanged() {
+fn template_fingerprints_of_the_previous_release_are_unchanged() {
     let mut with_settings = valid_with_tls(Some("from-elsewhere"));
     for (key, value) in [
         ("DigestAuthenticationProvider.superDigest", "super:x"),
@@ -438,27 +438,25 @@ fn template_fingerprints_of_earlier_releases_are_unchanged() {
         let (key, value) = (key.to_owned(), value.to_owned());
         with_settings.config.insert(key, value);
     }
-    let given = valid_with_tls(Some("from-elsewhere"));
-    let config_hash = "a8d8ac3cbdeafcf4";
-    for (mut ensemble, config_hash, expected) in [
-        (valid(3), config_hash, "3dd5302821627b99"),
-        (valid_with_tls(None), config_hash, "910169012b9f5d05"),
-        (given, config_hash, "22d5e09852a6e5a7"),
-        (with_settings, "9a4ae6b890e89b00", "14367294b3d1e7a3"),
-    ] {
+    let mut spread = valid(3);
+    spread.spread = quorate_crd::Spread::Required;
+    let found = [valid(3), valid_with_tls(None), with_settings, spread].map(|mut ensemble| {
         ensemble.operator_digest = "operator:made-up=".to_owned();
-        let config_hashes = BTreeMap::from([("demo-voter".to_owned(), config_hash.to_owned())]);
-        let found = template_fingerprint(
-            &ensemble,
-            ServerGroup::Voters,
-            &ConfigHashes::from(config_hashes),
-        );
-        assert_eq!(found, expected);
-    }
+        template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default())
+    });
+    assert_eq!(
+        found,
+        [
+            "f884e41922a1e3db",
+            "02cc942dafb8aae4",
+            "482ed87316ec7d87",
+            "c65fb54e98f3b3c9"
+        ]
+    );
 }
 
 #[test]
-fn required_topology_spread_honors_node_taints_except_in_pod_templates_of_older_operators() {
+fn required_topology_spread_honors_node_taints() {
     let mut ensemble = valid(3);
     let policies = |ensemble: &ValidatedEnsemble| {
         let spread = "/spec/template/spec/topologySpreadConstraints";
@@ -470,14 +468,6 @@ fn required_topology_spread_honors_node_taints_except_in_pod_templates_of_older_
     assert_eq!(policies(&ensemble), [Value::Null, Value::Null]);
     ensemble.spread = quorate_crd::Spread::Required;
     assert_eq!(policies(&ensemble), ["Honor", "Honor"]);
-    // Pod templates written by earlier operator releases lack `nodeTaintsPolicy`. Their fingerprint must stay the same, so that the
-    // new field alone restarts no server.
-    ensemble.operator_digest = "operator:made-up=".to_owned();
-    let config_hash = settings_revision(&ensemble);
-    let config_hashes =
-        ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
-    let found = template_fingerprint(&ensemble, ServerGroup::Voters, &config_hashes);
-    assert_eq!(found, "bfb5c4260fb49f55");
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use k8s_openapi::api::core::v1::Volume;
 use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
 
-use super::fingerprint::is_legacy_hash;
 use super::volumes::secret_volume;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
@@ -98,11 +97,10 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     settings
 }
 
-/// Builds the volume with the certificate, key and CA bundle; `None` without TLS. If an older operator version created
-/// the pod template, as `config_hash` shows, the whole Secret is mounted as in that version.
-pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
-    let keys = (!is_legacy_hash(config_hash)).then(|| mounted_keys(ensemble));
-    let volume = || secret_volume(TLS_VOLUME, &ensemble.tls_secret_name(), keys.as_deref());
+/// Builds the volume with the certificate, key and CA bundle; `None` without TLS.
+pub(super) fn volume(ensemble: &ValidatedEnsemble) -> Option<Volume> {
+    let keys = mounted_keys(ensemble);
+    let volume = || secret_volume(TLS_VOLUME, &ensemble.tls_secret_name(), Some(&keys));
     ensemble.tls.is_configured().then(volume)
 }
 

@@ -5,9 +5,6 @@
 //! another's claim challenges it by setting `askedBy`. A running owner responds by clearing that field; an uninstalled
 //! owner does not, and the challenger takes over after a timeout. A single installation therefore needs no recurring
 //! writes, and no clocks are compared.
-//!
-//! Older operator versions drop the claim when they write the status. An operator whose claim disappears also backs off
-//! for a while, because two operators that write the same objects would restart servers repeatedly.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -29,17 +26,13 @@ const CHALLENGE_INTERVAL_S: i64 = 300;
 #[derive(Debug, Default)]
 pub struct OwnershipTracker(Mutex<BTreeMap<String, OwnershipState>>);
 
-/// This operator's latest knowledge of who manages one ensemble.
+/// This operator's latest knowledge of another operator that has claimed an ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::ensemble) enum OwnershipState {
-    /// `status.operator` names this operator.
-    Owned,
     /// This operator's request to take over from the managing operator has been unanswered since the given time.
     Challenging(Timestamp),
     /// Another operator was found to be active at the given time.
     OtherActive(Timestamp),
-    /// The installed CRD is too old to have `status.operator`.
-    Unsupported,
 }
 
 /// The action to take after reading `status.operator`, which names the operator that manages the ensemble.
@@ -66,32 +59,26 @@ pub(in crate::ensemble) fn decide(
         lease: me.to_owned(),
         asked_by: None,
     };
-    if let Some(claim) = claim.filter(|mark| mark.lease == me) {
-        *seen = Some(OwnershipState::Owned);
-        return match claim.asked_by {
-            Some(_) => OwnershipAction::Claim(mine()),
-            None => OwnershipAction::Manage,
+    let Some(other) = claim.filter(|claim| claim.lease != me) else {
+        *seen = None;
+        return match claim.is_some_and(|claim| claim.asked_by.is_none()) {
+            true => OwnershipAction::Manage,
+            false => OwnershipAction::Claim(mine()),
         };
-    }
-    let is_challenging = claim.and_then(|mark| mark.asked_by.as_deref()) == Some(me);
-    match (claim, *seen) {
-        (None, Some(OwnershipState::Unsupported)) => OwnershipAction::Manage,
-        (None, None | Some(OwnershipState::Challenging(_))) => OwnershipAction::Claim(mine()),
-        // Another operator was recently found active: neither claim the ensemble nor request a takeover until
-        // `CHALLENGE_INTERVAL_S` has passed.
-        (_, Some(OwnershipState::OtherActive(since))) if passed(since) < CHALLENGE_INTERVAL_S => {
+    };
+    let is_challenging = other.asked_by.as_deref() == Some(me);
+    match *seen {
+        // The other operator was recently found active: request no takeover until `CHALLENGE_INTERVAL_S` has passed.
+        Some(OwnershipState::OtherActive(since)) if passed(since) < CHALLENGE_INTERVAL_S => {
             OwnershipAction::Wait {
                 seconds: CHALLENGE_INTERVAL_S - passed(since),
                 is_new: false,
             }
         }
-        (None, Some(OwnershipState::OtherActive(_))) => {
-            *seen = None;
-            OwnershipAction::Claim(mine())
-        }
-        (Some(_), Some(OwnershipState::Challenging(since))) if is_challenging => {
+        Some(OwnershipState::Challenging(since)) if is_challenging => {
             let left = CHALLENGE_TIMEOUT_S - passed(since);
             if left <= 0 {
+                *seen = None;
                 return OwnershipAction::Claim(mine());
             }
             OwnershipAction::Wait {
@@ -99,34 +86,25 @@ pub(in crate::ensemble) fn decide(
                 is_new: false,
             }
         }
-        (Some(_), _) if is_challenging => {
+        _ if is_challenging => {
             *seen = Some(OwnershipState::Challenging(now));
             OwnershipAction::Wait {
                 seconds: CHALLENGE_TIMEOUT_S,
                 is_new: false,
             }
         }
-        // Another operator is active: it removed this operator from `status.operator`, or cleared this operator's
-        // takeover request.
-        (None, Some(OwnershipState::Owned)) | (Some(_), Some(OwnershipState::Challenging(_))) => {
+        // The other operator is active: it has cleared this operator's takeover request.
+        Some(OwnershipState::Challenging(_)) => {
             *seen = Some(OwnershipState::OtherActive(now));
             OwnershipAction::Wait {
                 seconds: CHALLENGE_INTERVAL_S,
                 is_new: true,
             }
         }
-        (
-            Some(claim),
-            None
-            | Some(
-                OwnershipState::Owned
-                | OwnershipState::OtherActive(_)
-                | OwnershipState::Unsupported,
-            ),
-        ) => {
+        None | Some(OwnershipState::OtherActive(_)) => {
             *seen = Some(OwnershipState::Challenging(now));
             OwnershipAction::Challenge(ManagingOperator {
-                lease: claim.lease.clone(),
+                lease: other.lease.clone(),
                 asked_by: Some(me.to_owned()),
             })
         }
@@ -162,7 +140,6 @@ mod tests {
                 OwnershipAction::Manage => true,
                 OwnershipAction::Claim(mark) => {
                     self.claim = Some(mark);
-                    self.seen[who] = Some(OwnershipState::Owned);
                     true
                 }
                 OwnershipAction::Challenge(mark) => {
@@ -189,17 +166,5 @@ mod tests {
                 .contains(&taken)
         );
         assert!(!pair.reconcile(0, 9000), "and keeps what it has");
-    }
-
-    #[test]
-    fn operator_backs_off_when_another_one_keeps_erasing_its_ownership_claim() {
-        let (mark, seen) = (None, [None; 2]);
-        let mut pair = Pair { claim: mark, seen };
-        let mut worked = 0;
-        for at in (0..3000).step_by(10) {
-            worked += u32::from(pair.reconcile(0, at));
-            pair.claim = None;
-        }
-        assert!((1..=20).contains(&worked), "{worked} of 300");
     }
 }

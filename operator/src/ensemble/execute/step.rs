@@ -18,7 +18,7 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{
     BootstrapRequest, ConfigVersion, Credential, MemberCommandError, Members, MembershipChange,
-    TargetInstance, VoteRequest,
+    VoteRequest,
 };
 use crate::quantity::Size;
 
@@ -142,7 +142,7 @@ pub(super) async fn execute_step<M: Members>(
         } => {
             let request = VoteRequest {
                 action: *action,
-                instance: TargetInstance::new(&server.instance_id),
+                instance_id: Some(server.instance_id.clone()),
                 generation: u32::try_from(*generation).unwrap_or(u32::MAX),
             };
             match context
@@ -193,7 +193,7 @@ async fn bootstrap<M: Members>(
     let reported = servers.iter().map(async |server| {
         let request = BootstrapRequest {
             ensemble_id: Some(ensemble.ensemble_id.clone()),
-            instance: TargetInstance::new(&server.instance_id),
+            instance_id: Some(server.instance_id.clone()),
             restored,
         };
         let members = &context.members;

@@ -51,8 +51,8 @@ pub(crate) struct Cluster {
     pub(crate) broken_images: BTreeSet<String>,
     /// The images whose servers take part in the quorum, but never answer the operator or become ready.
     pub(crate) mute_images: BTreeSet<String>,
-    /// The images of earlier releases, whose servers neither report `clientPort` nor accept a complete list of members.
-    pub(crate) earlier_images: BTreeSet<String>,
+    /// The images whose servers are too old for this operator, with their versions.
+    pub(crate) outdated_images: BTreeMap<String, String>,
     /// The probability that a running server does not answer a status request.
     pub(crate) silent_percent: u64,
     /// Injects random failures into API requests, if set.

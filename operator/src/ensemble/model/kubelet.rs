@@ -278,8 +278,6 @@ impl Cluster {
         });
         Some(MemberReport {
             settings,
-            has_client_port: pod.setting("clientPort").is_some()
-                && !self.earlier_images.contains(&pod.image),
             leader_changes: self.leader_changes.clone(),
             ..zab.report(id)?
         })

@@ -96,10 +96,13 @@ impl Members for FakeMembers {
         tap::before_call("ask-server").await;
         self.world.with(|cluster, zab| {
             let is_silent = cluster.silent_percent > 0 && zab.dice.percent(cluster.silent_percent);
-            cluster
-                .report(zab, id_of(ip))
-                .filter(|_| !is_silent)
-                .ok_or_else(down)
+            let report = cluster.report(zab, id_of(ip)).filter(|_| !is_silent);
+            let report = report.ok_or_else(down)?;
+            let pod = cluster.pod(id_of(ip));
+            match pod.and_then(|pod| cluster.outdated_images.get(&pod.image)) {
+                Some(version) => Err(MemberCallError::Outdated(version.clone())),
+                None => Ok(report),
+            }
         })
     }
 
@@ -114,7 +117,7 @@ impl Members for FakeMembers {
                 zab,
                 &self.caller,
                 id,
-                &request.instance.ids().collect::<String>(),
+                request.instance_id.as_deref().unwrap_or_default(),
             );
             zab.bootstrap(id, request)
         })
@@ -164,24 +167,16 @@ impl Members for FakeMembers {
         credential: &Credential,
         change: &MembershipChange,
     ) -> Result<(), MemberCommandError> {
-        let is_committed = self.command(
-            ("reconfigure-server", ip, credential),
-            |cluster, zab, id| {
-                let image = cluster.pod(id).map(|pod| &pod.image);
-                let is_earlier = image.is_some_and(|image| cluster.earlier_images.contains(image));
-                if is_earlier && !change.members.is_empty() {
-                    return Err("unknown field `members`".to_owned());
-                }
-                zab.journal
-                    .record(format!("{} asks for {change:?}", self.caller));
-                let is_committed = zab.reconfigure(id, change)?;
-                let moved = tap::planned().and_then(|planned| moved_vote(&planned.plan));
-                if let Some(id) = moved.filter(|id| zab.leader_of(*id).is_some()) {
-                    zab.check_none_away(id, &format!("the vote of server {id} moves"));
-                }
-                Ok(is_committed)
-            },
-        );
+        let is_committed = self.command(("reconfigure-server", ip, credential), |_, zab, id| {
+            zab.journal
+                .record(format!("{} asks for {change:?}", self.caller));
+            let is_committed = zab.reconfigure(id, change)?;
+            let moved = tap::planned().and_then(|planned| moved_vote(&planned.plan));
+            if let Some(id) = moved.filter(|id| zab.leader_of(*id).is_some()) {
+                zab.check_none_away(id, &format!("the vote of server {id} moves"));
+            }
+            Ok(is_committed)
+        });
         is_committed
             .await?
             .then_some(())

@@ -250,15 +250,8 @@ pub(super) fn foreign_ensemble(server: &ContainerStatus) -> Option<String> {
 
 /// Extracts the other ensemble's id from a termination message. The advice puts the id into a shell command, so an id
 /// with unusual characters counts as missing.
-pub(in crate::ensemble) fn foreign_ensemble_id(message: &str) -> Option<String> {
-    let id = match ExitReason::find(message) {
-        Some(ExitReason::ForeignEnsemble { ensemble_id }) => ensemble_id,
-        // Servers up to 0.3.0 print only the sentence.
-        None => {
-            let (_, rest) = last_line(message)?.split_once("belongs to ensemble ")?;
-            rest.split([',', ' ']).next()?.to_owned()
-        }
-    };
+fn foreign_ensemble_id(message: &str) -> Option<String> {
+    let ExitReason::ForeignEnsemble { ensemble_id: id } = ExitReason::find(message)?;
     let is_plain = id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
     (is_plain && !id.is_empty()).then_some(id)
 }
@@ -280,17 +273,14 @@ mod tests {
     }
 
     #[test]
-    fn foreign_ensemble_is_read_from_the_exit_reason_or_from_a_released_servers_sentence() {
+    fn foreign_ensemble_is_read_from_the_exit_reason() {
         let reason = |id: &str| {
             let ensemble_id = id.to_owned();
             ExitReason::ForeignEnsemble { ensemble_id }.to_line()
         };
-        let released = "/data/quorate.identity says that this directory belongs to ensemble 0f-1e, but the \
-                        configuration says 2d; correct the configuration, or give this server its own directory";
         for (message, expected) in [
             (format!("{}\nany wording\n", reason("0f-1e")), Some("0f-1e")),
-            (format!("INFO starting\n{released}\n"), Some("0f-1e")),
-            (format!("{released}\nanother error\n"), None),
+            ("another error\n".to_owned(), None),
             (format!("{}\nany wording\n", reason("$(reboot)")), None),
         ] {
             assert_eq!(

@@ -124,11 +124,8 @@ pub(super) async fn exceeded_quota(
     pods: &[Pod],
 ) -> Result<Option<String>, ReconcileError> {
     let api: Api<ResourceQuota> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let all = match api.list(&ListParams::default()).await {
-        // The chart is older than the operator. The dry run before a restart reports that, where a quota matters.
-        Err(kube::Error::Api(status)) if status.code == 403 => return Ok(None),
-        listed => listed.api_context("list the ResourceQuotas")?.items,
-    };
+    let listed = api.list(&ListParams::default()).await;
+    let all = listed.api_context("list the ResourceQuotas")?.items;
     let set = ensemble.voter_set_name();
     let mut voters = pods.iter().filter(|pod| pod.name_any().starts_with(&set));
     Ok(voters.find_map(|pod| Some(quotas::first_exceeded(&all, pod, pod)?.message)))

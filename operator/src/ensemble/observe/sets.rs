@@ -31,7 +31,7 @@ pub struct ServerSet {
     /// UID and `resourceVersion`, used as preconditions when deleting the StatefulSet.
     pub identity: SetIdentity,
     /// The config hash in the pod template: the revision of the runtime settings that the template was created with.
-    /// `None` if an older operator version wrote the template.
+    /// `None` if its annotation was removed.
     pub settings_hash: Option<String>,
     /// Per-setting hashes for each version of the pod template, used to report which changed settings cause a restart.
     pub known_settings: KnownSettings,

@@ -18,7 +18,8 @@ use super::Observed;
 use crate::ensemble::membership::{Membership, ServerLine};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{
-    ConfigVersion, Credential, MemberCommandError, MemberReport, Members, ReportedConfig, printable,
+    ConfigVersion, Credential, MemberCommandError, MemberReport, Members, ReportedConfig,
+    is_outdated, printable,
 };
 
 /// Maximum number of problems that are kept from one list in a survey.
@@ -42,6 +43,8 @@ pub struct SiteSurvey {
     pub own: BTreeMap<u8, SurveyedMember>,
     /// The failed connections for each tested pair of an own and another server. Empty for a pair that passed.
     pub connections: BTreeMap<(u8, u8), Vec<String>>,
+    /// The version of each server that is too old for this operator, by its host.
+    pub outdated_servers: BTreeMap<String, String>,
     /// The problems of seeds, or the reasons why no server could make a survey.
     pub problems: Vec<String>,
 }
@@ -89,6 +92,13 @@ impl SiteSurvey {
             ..Self::default()
         };
         site.add_connections(surveyor.server_id, &survey);
+        for server in survey.servers.values() {
+            if let Answer::Site(page) = &server.answer
+                && is_outdated(&page.version)
+            {
+                (site.outdated_servers).insert(printable(&server.host), page.version.clone());
+            }
+        }
         site.registry = survey.registry;
         let servers = survey.servers.into_iter();
         let servers = servers.map(|(id, server)| (id, SurveyedMember::new(id, server)));
@@ -160,7 +170,6 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         zxid_committed: Zxid::from_u64(zxid),
         disk_lag_txns: 0,
         disk_lag_ms: 0,
-        has_client_port: false,
         restored: None,
         migration: None,
         config: ReportedConfig::default(),

@@ -27,7 +27,7 @@ pub(super) fn plan(
     observed: &Observed,
     quorum: &Quorum,
 ) -> (BootstrapState, Option<Step>) {
-    if ensemble.formation.complete || quorum.leader.is_some() {
+    if ensemble.formation.complete || quorum.leader().is_some() {
         return (BootstrapState::Complete, None);
     }
     let servers = joining::check_may_found(ensemble, observed)
@@ -60,7 +60,7 @@ pub(super) fn with_observed_completion(
     }
     ensemble.formation.complete |= match ensemble.migration {
         Some(_) => is_migration_finished(observed),
-        None => Quorum::read(&ensemble, observed).leader.is_some(),
+        None => Quorum::read(&ensemble, observed).leader().is_some(),
     };
     ensemble
 }

@@ -181,7 +181,7 @@ pub(super) fn plan(
     let replaced = voter_in_replacement(ensemble, observed);
     let quorum = others.quorum;
     let next = (claims.iter())
-        .min_by_key(|claim| (!quorum.lags(claim.id), quorum.leader == Some(claim.id)));
+        .min_by_key(|claim| (!quorum.lags(claim.id), quorum.leader() == Some(claim.id)));
     let chosen = match (replaced, next) {
         (Some(id), _) => restart(ensemble, observed, others, id, now),
         _ if has_outdated_template(ensemble, observed) => Err(Wait::SetDeleted),
@@ -232,7 +232,7 @@ fn refusal(
              kubectl get storageclass lists"
         ));
     }
-    let voters = others.quorum.members.voters.len();
+    let voters = others.quorum.members().voters.len();
     (voters.max(ensemble.replicas.into()) < VOTERS_MIN).then(|| {
         format!("{claim} stays, because no quorum would have its data meanwhile; set voters.replicas to 3")
     })

@@ -145,7 +145,7 @@ impl ConditionInputs<'_> {
 
     /// Returns the voters of the current membership that this operator manages.
     fn own_voters(&self) -> BTreeSet<u8> {
-        let ids = self.quorum.members.voters.iter().copied();
+        let ids = self.quorum.members().voters.iter().copied();
         ids.filter(|id| self.ensemble.manages(*id)).collect()
     }
 

@@ -57,21 +57,20 @@ pub(super) fn detect(
     quorum: &Quorum,
     now: Timestamp,
 ) -> Option<VotersByData> {
-    if !ensemble.formation.complete || quorum.leader.is_some() {
+    if !ensemble.formation.complete || quorum.leader().is_some() {
         return None;
     }
-    let voters = VotersByData::classify(observed, &quorum.members);
+    let voters = VotersByData::classify(observed, quorum.members());
     let created = |id: &u8| observed.voters.get(id).and_then(|pod| pod.created);
     let old = |id: &u8| created(id).is_some_and(|then| seconds_since(then, now) > ELECTION_GRACE_S);
     let may_vote = voters.with_data.len() + voters.unreachable.len();
-    // Only the releases that report a blocker let damaged servers vote.
-    let awaits_all = |report: &MemberReport| !report.is_empty() && report.blocker.is_some();
+    let awaits_all = |report: &MemberReport| !report.is_empty();
     let may_elect = !voters.unreachable.is_empty()
         && voters
             .without_data
             .iter()
             .all(|id| report_of(observed, *id).is_some_and(awaits_all));
-    let is_lost = voters.serving.is_none() && !may_elect && may_vote < quorum.members.quorum();
+    let is_lost = voters.serving.is_none() && !may_elect && may_vote < quorum.members().quorum();
     (is_lost && voters.without_data.iter().all(old)).then_some(voters)
 }
 

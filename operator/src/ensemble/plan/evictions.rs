@@ -23,8 +23,8 @@ pub(super) fn limit(
     };
     let mut unseen = quorum.out_of_sync();
     unseen.retain(|id| !is_own(id) || is_ready(id));
-    let (synced, needed) = (&quorum.synced_voters, quorum.members.quorum());
-    if quorum.leader.is_none()
+    let (synced, needed) = (quorum.synced_voters(), quorum.members().quorum());
+    if quorum.leader().is_none()
         || unseen.is_empty()
         || synced.len() > needed
         || !synced.iter().any(is_own)

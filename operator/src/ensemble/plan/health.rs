@@ -14,7 +14,9 @@ use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Whether the server `id` answered, and serves clients as the confirmed leader or under it.
 pub(super) fn follows_leader(observed: &Observed, quorum: &Quorum, id: u8) -> bool {
-    let leader = quorum.leader.and_then(|leader| report_of(observed, leader));
+    let leader = quorum
+        .leader()
+        .and_then(|leader| report_of(observed, leader));
     let reports = report_of(observed, id).zip(leader);
     reports.is_some_and(|(report, leader)| follows(observed, report, leader))
 }
@@ -39,7 +41,7 @@ pub(super) fn lagging_voters(
         )
     };
     quorum
-        .members
+        .members()
         .voters
         .iter()
         .copied()
@@ -90,9 +92,9 @@ pub(super) fn check_voters_stable(
     except: &BTreeSet<u8>,
     now: Timestamp,
 ) -> Result<(), Wait> {
-    for id in quorum.members.voters.difference(except) {
+    for id in quorum.members().voters.difference(except) {
         check_member_stable(ensemble, observed, quorum, *id, now)?;
-        if quorum.leader.is_some() && !quorum.synced_voters.contains(id) {
+        if quorum.leader().is_some() && !quorum.synced_voters().contains(id) {
             return Err(Wait::Following(vec![name_of(ensemble, observed, *id)]));
         }
     }

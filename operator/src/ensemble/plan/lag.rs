@@ -23,7 +23,7 @@ const COMMIT_AGE_MAX_MS: u64 = 3_000;
 
 /// The progress of the servers, compared with their leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Replication {
+pub(crate) struct Replication {
     /// The leader's last commit; `None` without a leader.
     pub committed: Option<Zxid>,
     /// The servers that lag by more than `LAG_MAX_MS`, each with its lag in ms.

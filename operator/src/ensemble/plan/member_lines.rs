@@ -4,9 +4,8 @@
 //! plaintext port. It keeps its string only if no line has one, and a single line with an address would draw all clients
 //! to that server. So the lines of all operators' servers have the same form, and one reconfiguration changes them all.
 //!
-//! The lines list an address only while
-//! - a server in any site lacks `clientPort` in its `zoo.cfg`, or has a release that cannot add a member without one, or
-//! - an external server is a member. Its tracking clients must learn our addresses before it leaves.
+//! The lines list an address only while an external server is a member. Its tracking clients must learn our addresses
+//! before it leaves.
 
 use super::directory::Directory;
 use super::scale::reconfig_target;
@@ -15,24 +14,11 @@ use crate::ensemble::membership::{ServerLine, with_client_address};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Whether each own server that answers takes its client port from `zoo.cfg`.
-pub(super) fn all_have_client_port(observed: &Observed) -> bool {
-    let mut reports = observed
-        .all_pods()
-        .filter_map(|(_, pod)| pod.report.as_ref());
-    reports.all(|report| report.has_client_port)
-}
-
 /// Whether the lines must list a client address.
 fn need_addresses(ensemble: &ValidatedEnsemble, observed: &Observed, quorum: &Quorum) -> bool {
     let directory = Directory::read(ensemble, observed);
     let is_external = |line: ServerLine<'_>| directory.is_external(line.id);
-    let registry = observed.site.registry.iter();
-    let mut records = registry.flat_map(|found| found.registry.sites.values());
-    !all_have_client_port(observed)
-        || ensemble.site.is_some()
-            && (quorum.members.server_lines().any(is_external)
-                || records.any(|record| !record.has_client_port))
+    ensemble.site.is_some() && quorum.members().server_lines().any(is_external)
 }
 
 /// Whether the line of a joining voter lists a client address.
@@ -41,7 +27,7 @@ pub(super) fn joins_with_address(
     observed: &Observed,
     quorum: &Quorum,
 ) -> bool {
-    let mut lines = quorum.members.server_lines();
+    let mut lines = quorum.members().server_lines();
     need_addresses(ensemble, observed, quorum) || lines.any(|line| line.has_client_port())
 }
 
@@ -52,15 +38,14 @@ pub(super) fn correction(
     quorum: &Quorum,
 ) -> Option<Step> {
     let are_listed = need_addresses(ensemble, observed, quorum);
-    // A voter that is away may have an earlier release. So may the sites of an unknown registry.
-    let lacks_evidence = (!are_listed && !quorum.out_of_sync().is_empty())
-        || (ensemble.site.is_some() && observed.site.registry.is_none());
+    // Only the registry tells external servers from those of other sites.
+    let lacks_evidence = ensemble.site.is_some() && observed.site.registry.is_none();
     let directory = Directory::read(ensemble, observed);
     let is_wrong = |line: ServerLine<'_>| {
         line.has_client_port() != are_listed
             && (ensemble.manages(line.id) || !directory.is_external(line.id))
     };
-    let lines: Vec<String> = (quorum.members.lines.iter())
+    let lines: Vec<String> = (quorum.members().lines.iter())
         .filter(|line| ServerLine::parse(line).is_some_and(is_wrong))
         .map(|line| with_client_address(line, are_listed))
         .collect();
@@ -69,7 +54,7 @@ pub(super) fn correction(
     }
     Some(Step::ChangeClientAddresses {
         via: reconfig_target(ensemble, observed, quorum).ok()?,
-        from: quorum.members.version,
+        from: quorum.members().version,
         lines,
         are_listed,
     })

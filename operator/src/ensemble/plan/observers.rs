@@ -162,7 +162,7 @@ fn choose(
     if let Some(unready) = unready {
         return Ok(restart(unready, RestartReason::OutdatedAndUnready));
     }
-    if quorum.leader.is_none() {
+    if quorum.leader().is_none() {
         return Err(Wait::Leader);
     }
     let proven = seen.iter().any(|s| !s.outdated && s.is_available());

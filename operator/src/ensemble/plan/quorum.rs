@@ -12,37 +12,73 @@ use crate::ensemble::observe::{Observed, SurveyedState};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, Learner, MemberReport};
 
-/// The state of the ensemble's quorum, according to the servers' reports.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The state of the ensemble's quorum, according to the servers' reports. Its sets are derived from one another, so only
+/// the constructors set its fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
-    /// Id of the leader. A server that claims to lead but has no quorum behind it does not count.
-    pub leader: Option<u8>,
-    /// The voters that take part in the leader's quorum, by their own report or by the leader's, including the leader.
-    pub following: BTreeSet<u8>,
-    /// The voters that are *in sync*: they follow, the leader confirms that, and they do not lag. Only these count when
-    /// another voter is to be stopped.
-    pub synced_voters: BTreeSet<u8>,
-    /// The progress of the voters and of the other servers.
-    pub replication: Replication,
-    /// Number of voters that answered the status request.
-    pub answered: usize,
-    /// The newest membership config that is known to be committed.
-    pub members: Membership,
-    /// Whether the leader has proposed a reconfiguration that is not committed yet.
-    pub is_reconfiguring: bool,
-    /// The replica count that covers this operator's voters in every current or proposed config that a voter reports.
-    /// These pods must exist, or an election might not find a quorum.
-    pub replicas_needed: u8,
+    leader: Option<u8>,
+    following: BTreeSet<u8>,
+    synced_voters: BTreeSet<u8>,
+    replication: Replication,
+    answered: usize,
+    members: Membership,
+    is_reconfiguring: bool,
+    replicas_needed: u8,
     /// In a migration, the voters that are old servers. The pods with these ids have no vote.
-    pub old_voters: BTreeSet<u8>,
+    old_voters: BTreeSet<u8>,
 }
 
 impl Quorum {
+    /// The quorum of an ensemble about which nothing is known: it has no members and no leader.
+    pub(crate) fn unknown() -> Self {
+        Self::leaderless(Membership::default(), 0, 0)
+    }
+
+    fn leaderless(members: Membership, answered: usize, replicas_needed: u8) -> Self {
+        Self {
+            leader: None,
+            following: BTreeSet::new(),
+            synced_voters: BTreeSet::new(),
+            replication: Replication::default(),
+            answered,
+            members,
+            is_reconfiguring: false,
+            replicas_needed,
+            old_voters: BTreeSet::new(),
+        }
+    }
+
+    /// The quorum in the reconcile that accepts a forced recovery to the config `members`, which no server has yet. The
+    /// pods that the `lost` quorum needed stay.
+    pub(crate) fn forced(lost: &Self, members: Membership, observed: &Observed) -> Self {
+        let answered = count_answers(observed, &members);
+        Self::leaderless(members, answered, lost.replicas_needed)
+    }
+
+    /// The quorum during a migration, of old and new voters. It is never reconfiguring, because a migration moves votes
+    /// and keeps the config `members`. An old leader does not list its learners, so a voter is in sync if it follows and
+    /// does not lag.
+    pub(crate) fn migrating(
+        members: Membership,
+        old_voters: BTreeSet<u8>,
+        (leader, following): (Option<u8>, BTreeSet<u8>),
+        replication: Replication,
+    ) -> Self {
+        Self {
+            leader,
+            synced_voters: in_sync(&following, &replication, None),
+            following,
+            replication,
+            old_voters,
+            ..Self::leaderless(members, 0, 0)
+        }
+    }
+
     /// Evaluates the servers' reports. A claim to lead counts only if a quorum of the claimant's own config supports
     /// it.
     pub(crate) fn read(ensemble: &ValidatedEnsemble, observed: &Observed) -> Self {
         if joining::is_barred(ensemble, observed) {
-            return Self::default();
+            return Self::unknown();
         }
         let credible = sides::credible_reports(ensemble, observed);
         let reports = || credible.iter().copied();
@@ -62,11 +98,7 @@ impl Quorum {
             .filter(|led| led.members.version >= known.version)
             .max_by_key(|led| led.members.version);
         let members = led.as_ref().map_or(known, |led| led.members.clone());
-        let answered = members
-            .voters
-            .iter()
-            .filter(|id| report_of(observed, **id).is_some())
-            .count();
+        let answered = count_answers(observed, &members);
         let changing = led.as_ref().is_some_and(|led| led.is_reconfiguring);
         // A voter that has not learned of a removal yet still needs the removed servers for its quorum.
         let needs = all_reports(observed)
@@ -89,13 +121,9 @@ impl Quorum {
                 &observed.earlier_commits,
             )
         });
-        let is_in_sync = |id: &u8| {
-            signed.is_none_or(|leader| leader.confirms(*id))
-                && !replication.lagging.contains_key(id)
-        };
         Self {
             leader,
-            synced_voters: following.iter().copied().filter(is_in_sync).collect(),
+            synced_voters: in_sync(&following, &replication, signed),
             following,
             replication,
             answered,
@@ -104,6 +132,48 @@ impl Quorum {
             replicas_needed: replicas_needed.min(VOTER_ID_MAX),
             old_voters: BTreeSet::new(),
         }
+    }
+
+    /// Id of the leader. A server that claims to lead but has no quorum behind it does not count.
+    pub(crate) fn leader(&self) -> Option<u8> {
+        self.leader
+    }
+
+    /// The voters that take part in the leader's quorum, by their own report or by the leader's, including the leader.
+    pub(crate) fn following(&self) -> &BTreeSet<u8> {
+        &self.following
+    }
+
+    /// The voters that are *in sync*: they follow, the leader confirms that, and they do not lag. Only these count when
+    /// another voter is to be stopped.
+    pub(crate) fn synced_voters(&self) -> &BTreeSet<u8> {
+        &self.synced_voters
+    }
+
+    /// The progress of the voters and of the other servers.
+    pub(crate) fn replication(&self) -> &Replication {
+        &self.replication
+    }
+
+    /// Number of voters that answered the status request.
+    pub(crate) fn answered(&self) -> usize {
+        self.answered
+    }
+
+    /// The newest membership config that is known to be committed.
+    pub(crate) fn members(&self) -> &Membership {
+        &self.members
+    }
+
+    /// Whether the leader has proposed a reconfiguration that is not committed yet.
+    pub(crate) fn is_reconfiguring(&self) -> bool {
+        self.is_reconfiguring
+    }
+
+    /// The replica count that covers this operator's voters in every current or proposed config that a voter reports.
+    /// These pods must exist, or an election might not find a quorum.
+    pub(crate) fn replicas_needed(&self) -> u8 {
+        self.replicas_needed
     }
 
     /// Whether the server in the pod with this id has a vote.
@@ -152,6 +222,23 @@ impl Quorum {
     pub(crate) fn lags(&self, id: u8) -> bool {
         self.lag_ms(id).is_some()
     }
+}
+
+/// Returns the voters among `following` that do not lag, and that the `leader` confirms if it lists its learners.
+fn in_sync(
+    following: &BTreeSet<u8>,
+    replication: &Replication,
+    leader: Option<&MemberReport>,
+) -> BTreeSet<u8> {
+    let is_in_sync = |id: &u8| {
+        leader.is_none_or(|leader| leader.confirms(*id)) && !replication.lagging.contains_key(id)
+    };
+    following.iter().copied().filter(is_in_sync).collect()
+}
+
+fn count_answers(observed: &Observed, members: &Membership) -> usize {
+    let voters = members.voters.iter();
+    voters.filter_map(|id| report_of(observed, *id)).count()
 }
 
 /// Returns the report of server `id`, which is in the voters' StatefulSet or outside this site.

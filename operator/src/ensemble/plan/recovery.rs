@@ -161,7 +161,7 @@ fn decide(
     if !ensemble.formation.complete {
         return Err(RecoveryRefusal::NotBootstrapped);
     }
-    if let Some(leader) = quorum.leader {
+    if let Some(leader) = quorum.leader() {
         return Err(RecoveryRefusal::HasLeader(name_of(
             ensemble, observed, leader,
         )));
@@ -183,11 +183,11 @@ fn decide(
     check_quorum_cannot_return(ensemble, observed, quorum, &request.abandoned)?;
     // The leap puts the version above any that was ever committed, even on unreachable servers.
     let epochs = copies(ensemble, observed).map(|(_, report)| report.highest_epoch());
-    let highest = epochs.fold(quorum.members.version.epoch(), u64::max);
+    let highest = epochs.fold(quorum.members().version.epoch(), u64::max);
     let version = ConfigVersion::forked(highest, &format!("{} {text}", ensemble.owner.uid))
         .ok_or(RecoveryRefusal::EpochsExhausted)?;
     let own = format!("server.{id}=");
-    let lines = quorum.members.lines.iter();
+    let lines = quorum.members().lines.iter();
     let forced = Membership {
         version,
         voters: [id].into(),
@@ -238,7 +238,7 @@ fn unreachable_non_members(
     for site in Directory::read(ensemble, observed).others() {
         ids.extend(site.servers.keys().filter(|_| site.votes));
     }
-    let others = ids.difference(&quorum.members.voters).copied();
+    let others = ids.difference(&quorum.members().voters).copied();
     others
         .filter(|id| report_of(observed, *id).is_none())
         .collect()
@@ -293,7 +293,7 @@ fn check_quorum_cannot_return(
     quorum: &Quorum,
     abandoned: &BTreeSet<String>,
 ) -> Result<(), RecoveryRefusal> {
-    let mut voters = VotersByData::classify(observed, &quorum.members);
+    let mut voters = VotersByData::classify(observed, quorum.members());
     (voters.with_data)
         .retain(|id| !report_of(observed, *id).is_some_and(MemberReport::has_yielded));
     let name = |id: u8| request_name(ensemble, id);
@@ -308,7 +308,7 @@ fn check_quorum_cannot_return(
         return Err(RecoveryRefusal::NotAbandonable(pod.clone()));
     }
     let hoped_for: Vec<String> = silent.difference(abandoned).cloned().collect();
-    if voters.with_data.len() + hoped_for.len() < quorum.members.quorum() {
+    if voters.with_data.len() + hoped_for.len() < quorum.members().quorum() {
         return Ok(());
     }
     if hoped_for.is_empty() {
@@ -330,12 +330,12 @@ fn restart_stale_server(
     let is_past = |voter: &ServerPod| {
         let report = voter.report.as_ref();
         report.is_some_and(|report| {
-            let follows = report.leader.is_some() && report.leader == quorum.leader;
+            let follows = report.leader.is_some() && report.leader == quorum.leader();
             report.config.version < version && !follows
         })
     };
-    let matters = |id: u8, voter: &ServerPod| match quorum.leader {
-        None if quorum.members.voters.contains(&id) => true,
+    let matters = |id: u8, voter: &ServerPod| match quorum.leader() {
+        None if quorum.members().voters.contains(&id) => true,
         None => super::serves(voter) && !sides::has_yielded(ensemble, observed),
         Some(_) => super::serves(voter) || (ensemble.site.is_some() && !refuses_leader(voter)),
     };

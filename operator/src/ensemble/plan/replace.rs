@@ -33,13 +33,13 @@ pub(super) fn unavailable_voters(
     quorum: &Quorum,
     now: Timestamp,
 ) -> BTreeSet<u8> {
-    let can_replace = quorum.leader.is_some() && wants_votes(ensemble, quorum);
+    let can_replace = quorum.leader().is_some() && wants_votes(ensemble, quorum);
     let Some(after) = ensemble.replace_after_s.filter(|_| can_replace) else {
         return BTreeSet::new();
     };
     let is_lost = |id: &u8| {
         let pod = observed.voters.get(id);
-        !quorum.following.contains(id) && pod.is_some_and(|pod| is_unavailable(pod, after, now))
+        !quorum.following().contains(id) && pod.is_some_and(|pod| is_unavailable(pod, after, now))
     };
     ensemble
         .desired_voter_ids()

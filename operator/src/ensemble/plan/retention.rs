@@ -58,8 +58,8 @@ pub(super) fn deletion(
     quorum: &Quorum,
     retired: &BTreeSet<String>,
 ) -> Option<Step> {
-    quorum.leader.filter(|_| !quorum.is_reconfiguring)?;
-    check_volumes_last(ensemble, observed, quorum.members.voters.iter()).ok()?;
+    quorum.leader().filter(|_| !quorum.is_reconfiguring())?;
+    check_volumes_last(ensemble, observed, quorum.members().voters.iter()).ok()?;
     let replicas = observed.voter_set.as_ref()?.replicas;
     let (_, volume, _) = observed.all_volumes(ensemble).find(|(id, volume, _)| {
         retired.contains(&volume.claim)

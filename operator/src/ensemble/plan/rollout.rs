@@ -117,10 +117,10 @@ pub(super) fn check_stable(
 }
 
 fn check_steady_leader(quorum: &Quorum) -> Result<(), Wait> {
-    if quorum.leader.is_none() {
+    if quorum.leader().is_none() {
         return Err(Wait::Leader);
     }
-    if quorum.is_reconfiguring {
+    if quorum.is_reconfiguring() {
         return Err(Wait::Reconfiguration);
     }
     Ok(())
@@ -136,7 +136,7 @@ fn check_updated_standby_stable(
     now: Timestamp,
 ) -> Result<(), Wait> {
     check_steady_leader(quorum)?;
-    let voteless = &ensemble.desired_voter_ids() - &quorum.members.voters;
+    let voteless = &ensemble.desired_voter_ids() - &quorum.members().voters;
     let mut updated = voteless
         .into_iter()
         .filter(|id| outdated.iter().all(|(other, _)| other != id))
@@ -148,13 +148,13 @@ fn check_updated_standby_stable(
 /// Returns the voters that are known to follow a leader. If no leader is confirmed, these are the serving voters and the
 /// leader that they report.
 fn known_following(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
-    if quorum.leader.is_some() {
-        return quorum.following.clone();
+    if quorum.leader().is_some() {
+        return quorum.following().clone();
     }
     let serving = observed.voters.iter().filter(|(_, voter)| serves(voter));
     let mut present: BTreeSet<u8> = serving.map(|(id, _)| *id).collect();
     present.extend(reported_leader(observed));
-    &present & &quorum.members.voters
+    &present & &quorum.members().voters
 }
 
 /// Picks one of `candidates`: a lagging voter first, then the follower with the highest id, and the leader last.
@@ -204,7 +204,7 @@ pub(super) fn choose(
         }
         // The voter chosen for the restart may have rejoined the quorum since it was observed. So unless its pod is
         // failing to run, do not restart it while another voter is starting.
-        let others = &quorum.members.voters - &present;
+        let others = &quorum.members().voters - &present;
         let way = starting_voter(ensemble, observed, &others, absent.0, now);
         if let Some(pod) = way.filter(|_| !absent.1.is_stuck()) {
             return Err(Wait::PodStarted(pod));
@@ -214,7 +214,7 @@ pub(super) fn choose(
     let is_unready =
         |(id, voter): &&(u8, &ServerPod)| voter.ready_since.is_none() && present.contains(id);
     let unready = || outdated.iter().filter(is_unready);
-    let leader = quorum.leader.or_else(|| reported_leader(observed));
+    let leader = quorum.leader().or_else(|| reported_leader(observed));
     if let Some((next, why)) = next_of(unready(), quorum, leader) {
         if let Some(failed) = &observers.failed {
             return Err(Wait::NewSpecRuns(failed.clone()));
@@ -238,7 +238,7 @@ pub(super) fn choose(
             },
         ));
     }
-    if let Some(why) = observers.voter_wait().filter(|_| quorum.leader.is_some()) {
+    if let Some(why) = observers.voter_wait().filter(|_| quorum.leader().is_some()) {
         return Err(why);
     }
     // Restart the pods without a vote first. The quorum does not depend on them, but they still go one at a time.

@@ -136,7 +136,7 @@ impl<'a> Safeguards<'a> {
     /// Proposes to return a voter to the proven template.
     pub(super) fn fallback(&self) -> Option<Step> {
         self.trial_pins.as_ref()?;
-        templates::surplus_failure(self.observed, &self.quorum.members)
+        templates::surplus_failure(self.observed, self.quorum.members())
     }
 
     /// Chooses the templates for the admitted `step`. A voter gets a template that is on trial in two reconciles: the
@@ -216,7 +216,7 @@ impl<'a> Safeguards<'a> {
         };
         let quorum = self.quorum;
         if quorum.pod_votes(*server_id)
-            && quorum.synced_besides(*server_id) <= quorum.members.quorum()
+            && quorum.synced_besides(*server_id) <= quorum.members().quorum()
         {
             let message = format!("no voter may stop until {pod} follows the leader again");
             return Some(Finding::new(Reason::NoVoterMayLeave, message));

@@ -66,7 +66,7 @@ pub(super) fn plan(
     now: Timestamp,
 ) -> ScalePlan {
     let kept = replicas_to_keep(ensemble, observed, quorum);
-    let members = quorum.members.voters.iter().copied();
+    let members = quorum.members().voters.iter().copied();
     let members: BTreeSet<u8> = members.filter(|id| ensemble.manages(*id)).collect();
     let wanted = match wants_votes(ensemble, quorum) {
         true => replace::wanted(ensemble, unavailable),
@@ -77,7 +77,7 @@ pub(super) fn plan(
     // The replica count must cover the spares as well as the unavailable voters that they substitute for.
     let voter_replicas = wanted.last().map_or(1, |id| ensemble.replicas_up_to(*id));
     let voter_replicas = voter_replicas.max(ensemble.replicas);
-    if quorum.leader.is_none() {
+    if quorum.leader().is_none() {
         return without_leader(ensemble, kept, to_prune.len(), missing.len());
     }
     let next = (missing.iter()).min_by_key(|id| check_no_conflict(observed, **id).is_err());
@@ -136,7 +136,7 @@ fn replicas_to_keep(ensemble: &ValidatedEnsemble, observed: &Observed, quorum: &
     // A site sees the ensemble only through its own pods, so it creates them without waiting for a leader.
     let of_site = ensemble.site.as_ref().map_or(0, |_| wanted);
     // Keep a pod for every voter, even if someone has scaled the StatefulSet down.
-    kept.max(quorum.replicas_needed).max(of_site)
+    kept.max(quorum.replicas_needed()).max(of_site)
 }
 
 /// Keeps the replica count and plans no step, because a reconfiguration needs a leader.
@@ -192,10 +192,10 @@ pub(super) fn reconfig_target(
     observed: &Observed,
     quorum: &Quorum,
 ) -> Result<TargetServer, Wait> {
-    if quorum.is_reconfiguring {
+    if quorum.is_reconfiguring() {
         return Err(Wait::Reconfiguration);
     }
-    let leader = quorum.leader.ok_or(Wait::Leader)?;
+    let leader = quorum.leader().ok_or(Wait::Leader)?;
     if ensemble.manages(leader) {
         return TargetServer::of(observed, leader).ok_or(Wait::LeaderReachable);
     }
@@ -216,17 +216,17 @@ pub(super) fn check_removal(
     quorum: &Quorum,
     victim: u8,
 ) -> Result<(), Wait> {
-    let mut rest = quorum.members.voters.clone();
+    let mut rest = quorum.members().voters.clone();
     rest.remove(&victim);
-    if quorum.synced_voters.contains(&victim) {
+    if quorum.synced_voters().contains(&victim) {
         check_no_lag(ensemble, observed, quorum, rest.iter().copied())?;
     }
-    let present = rest.intersection(&quorum.synced_voters).count();
+    let present = rest.intersection(quorum.synced_voters()).count();
     let absent: Vec<String> = rest
-        .difference(&quorum.synced_voters)
+        .difference(quorum.synced_voters())
         .map(|id| name_of(ensemble, observed, *id))
         .collect();
-    let after = quorum.members.with_voters(rest);
+    let after = quorum.members().with_voters(rest);
     if present < after.quorum() {
         return Err(Wait::RemainingQuorum {
             present,
@@ -235,7 +235,7 @@ pub(super) fn check_removal(
             absent,
         });
     }
-    if !absent.is_empty() && quorum.synced_voters.contains(&victim) {
+    if !absent.is_empty() && quorum.synced_voters().contains(&victim) {
         return Err(Wait::Following(absent));
     }
     Ok(())
@@ -250,12 +250,12 @@ fn choose_removal(
     let via = reconfig_target(ensemble, observed, quorum)?;
     check_no_conflict(observed, victim)?;
     check_standby_floor(ensemble, observed, quorum)?;
-    let staying = quorum.members.voters.iter().filter(|id| **id != victim);
+    let staying = quorum.members().voters.iter().filter(|id| **id != victim);
     check_volumes_last(ensemble, observed, staying)?;
     check_removal(ensemble, observed, quorum, victim)?;
     Ok(Step::RemoveVoter {
         via,
-        from: quorum.members.version,
+        from: quorum.members().version,
         server_id: victim,
         pod: ensemble.pod_of(victim),
     })
@@ -282,7 +282,7 @@ fn choose_replacement(
     check_no_conflict(observed, leaving)?;
     Ok(Step::ReplaceVoter {
         via,
-        from: quorum.members.version,
+        from: quorum.members().version,
         joining,
         leaving,
         pods: [joining, leaving].map(|id| ensemble.pod_of(id)),
@@ -304,7 +304,7 @@ fn choose_addition(
     check_in_sync(ensemble, observed, quorum, id, now)?;
     Ok(Step::AddVoter {
         via,
-        from: quorum.members.version,
+        from: quorum.members().version,
         server_id: id,
         pod: ensemble.pod_of(id),
     })
@@ -323,7 +323,7 @@ fn check_in_sync(
     check_member_stable(ensemble, observed, quorum, id, now)?;
     let whole = report_of(observed, id).is_some_and(|r| r.history == History::Whole);
     let level = match quorum
-        .leader
+        .leader()
         .is_some_and(|leader| is_unsigned(observed, leader))
     {
         true => follows_leader(observed, quorum, id),
@@ -343,10 +343,10 @@ fn check_config_propagated(
     observed: &Observed,
     quorum: &Quorum,
 ) -> Result<(), Wait> {
-    if quorum.is_reconfiguring {
+    if quorum.is_reconfiguring() {
         return Err(Wait::Reconfiguration);
     }
-    let version = quorum.members.version;
+    let version = quorum.members().version;
     // An Apache server that ignores configs or does not show them never had one with a voter of this site.
     let knows = |id: u8| match is_unsigned(observed, id) {
         true => Some(
@@ -355,12 +355,12 @@ fn check_config_propagated(
         ),
         false => report_of(observed, id).map(|report| report.config.version >= version),
     };
-    let members = &quorum.members.voters;
+    let members = &quorum.members().voters;
     let informed = members
         .iter()
         .filter(|id| knows(**id) == Some(true))
         .count();
-    if informed < quorum.members.quorum() {
+    if informed < quorum.members().quorum() {
         return Err(Wait::ConfigAtQuorum);
     }
     let slow = observed

@@ -41,15 +41,14 @@ impl SettingsState {
 }
 
 /// Chooses the config hash of each pod template, whose change triggers a rolling restart. A hash is kept as long as the
-/// template's servers can apply settings at runtime. A hash from an older operator version is kept only until the
-/// template changes for another reason.
+/// template's servers can apply settings at runtime.
 pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
     let mut config_hashes = ConfigHashes::default();
     let mut keep =
         |servers: ServerGroup<'_>, set: Option<&ServerSet>, pods: &BTreeMap<u8, ServerPod>| {
             let Some(set) = set else { return };
             let name = servers.set_name(ensemble);
-            let kept = reusable_config_hash(ensemble, servers, set, pods);
+            let kept = reusable_config_hash(set, pods);
             config_hashes
                 .config_hashes
                 .extend(kept.map(|config_hash| (name.clone(), config_hash)));
@@ -102,26 +101,11 @@ fn proven_config_hash(ensemble: &ValidatedEnsemble, observed: &Observed) -> Opti
 }
 
 /// Returns the config hash in the StatefulSet's pod template if it can be kept, which avoids restarting the pods.
-fn reusable_config_hash(
-    ensemble: &ValidatedEnsemble,
-    servers: ServerGroup<'_>,
-    set: &ServerSet,
-    pods: &BTreeMap<u8, ServerPod>,
-) -> Option<String> {
-    let config_hash = set.settings_hash.clone()?;
-    let config_hashes = ConfigHashes::from(BTreeMap::from([(
-        servers.set_name(ensemble),
-        config_hash.clone(),
-    )]));
-    let is_same = || {
-        let same = template_fingerprint(ensemble, servers, &config_hashes);
-        set.template_fingerprint.as_ref() == Some(&same)
-    };
+fn reusable_config_hash(set: &ServerSet, pods: &BTreeMap<u8, ServerPod>) -> Option<String> {
     // Ignore outdated pods: they will restart anyway, and read the config file then.
     let mut current = pods.values().filter(|p| p.revision == set.update_revision);
-    let stays = current.all(applies_settings_at_runtime)
-        && (!servers.is_legacy_template(ensemble, &config_hash) || is_same());
-    stays.then_some(config_hash)
+    let stays = current.all(applies_settings_at_runtime);
+    set.settings_hash.clone().filter(|_| stays)
 }
 
 /// Whether the server can apply settings at runtime. An unreachable server is assumed to be able to.

@@ -174,7 +174,8 @@ fn check_claims(
 
 /// Whether a quorum of other voters is in sync, and the server `id` has no data that the leader lacks.
 pub(super) fn is_redundant(observed: &Observed, quorum: &Quorum, id: u8) -> bool {
-    quorum.synced_besides(id) >= quorum.members.quorum() && check_no_conflict(observed, id).is_ok()
+    quorum.synced_besides(id) >= quorum.members().quorum()
+        && check_no_conflict(observed, id).is_ok()
 }
 
 /// Checks that none of the voters `ids` has a deleted claim, before another copy of the data is given up.

@@ -48,7 +48,7 @@ impl Stop {
             operation.kind == operation_type::STOPPED
                 || (operation.kind == operation_type::STARTING && age_s < Some(PROGRESS_DEADLINE_S))
         });
-        let is_up = quorum.leader.is_some() && observed.all_pods().all(|(_, pod)| serves(pod));
+        let is_up = quorum.leader().is_some() && observed.all_pods().all(|(_, pod)| serves(pod));
         match is_recent && !is_up {
             true => Self::Starting,
             false => Self::Running,
@@ -75,7 +75,7 @@ fn obstacle(ensemble: &ValidatedEnsemble, observed: &Observed, quorum: &Quorum) 
             claim.name
         ));
     }
-    let is_unconfirmed = ensemble.formation.complete && quorum.leader.is_none();
+    let is_unconfirmed = ensemble.formation.complete && quorum.leader().is_none();
     let mut copies = observed.all_pods().filter(|_| is_unconfirmed);
     let copy = copies.find_map(|(id, pod)| (!observed.voters.contains_key(&id)).then_some(pod));
     let pod = &refusing(observed).next().or(copy)?.pod;

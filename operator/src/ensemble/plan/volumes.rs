@@ -166,7 +166,7 @@ fn plan_expansion(
             .iter()
             .filter(|(_, volume, _)| volume.capacity.is_some());
         // Expand the volume of a voter that is down first: that risks nothing, and a full volume may be why it is down.
-        let present = |id: &u8| others.quorum.following.contains(id);
+        let present = |id: &u8| others.quorum.following().contains(id);
         let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
             return going(Err(Wait::VolumesProvisioned));
         };

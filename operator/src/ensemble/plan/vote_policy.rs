@@ -35,9 +35,9 @@ pub(super) fn is_fenced(ensemble: &ValidatedEnsemble, quorum: &Quorum) -> bool {
     let has_own = |voters: &BTreeSet<u8>| voters.iter().any(|id| ensemble.manages(*id));
     let was_fenced = site.recorded.as_ref().is_some_and(|status| status.fenced);
     let is_overtaken = ensemble.recorded_membership.as_ref().is_some_and(|before| {
-        has_own(&before.voters) && is_of_later_side(quorum.members.version, before.version)
+        has_own(&before.voters) && is_of_later_side(quorum.members().version, before.version)
     });
-    (was_fenced || is_overtaken) && !has_own(&quorum.members.voters)
+    (was_fenced || is_overtaken) && !has_own(&quorum.members().voters)
 }
 
 /// Whether the servers of the voters' StatefulSet are meant to vote.
@@ -51,8 +51,8 @@ pub(super) fn next_to_leave(quorum: &Quorum, ids: &BTreeSet<u8>) -> Option<u8> {
     let ids = ids.iter().copied();
     ids.max_by_key(|id| {
         (
-            !quorum.synced_voters.contains(id),
-            quorum.leader != Some(*id),
+            !quorum.synced_voters().contains(id),
+            quorum.leader() != Some(*id),
         )
     })
 }
@@ -83,7 +83,7 @@ pub(super) fn check_floor(
     quorum: &Quorum,
     group: &BTreeSet<u8>,
 ) -> Result<(), Finding> {
-    let voters = &quorum.members.voters;
+    let voters = &quorum.members().voters;
     let external = ensemble
         .site
         .as_ref()

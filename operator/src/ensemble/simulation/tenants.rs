@@ -198,18 +198,13 @@ async fn replaced_password_stays_valid_unless_the_spec_refuses_previous_ones() {
 }
 
 #[tokio::test]
-async fn previous_password_that_an_earlier_release_has_kept_against_the_spec_is_revoked() {
+async fn previous_password_is_revoked_once_the_spec_refuses_it() {
     let solr = Solr::start(&Failpoints::default()).await;
     for password in ["leaked", "new"] {
         solr.provide(password);
         solr.edit(json!({"login": {"passwordSecretName": "own"}}))
             .await;
     }
-    let earlier =
-        json!({"metadata": {"annotations": {"quorate.dev/accept-previous-passwords": "false"}}});
-    (solr.world.cluster().store).change("secrets", "solr-zookeeper-passwords", |secret| {
-        merge(secret, &earlier)
-    });
     solr.edit(json!({"login": {"acceptPreviousPasswords": false}}))
         .await;
     assert_eq!([solr.accepts("leaked"), solr.accepts("new")], [false, true]);

@@ -78,36 +78,36 @@ async fn operator_upgrade_restarts_the_pods_of_one_ensemble_at_a_time() {
     assert_eq!(world.zab().journal.violation, None);
 }
 
-/// Returns, for each member line, whether it lists a client address.
-fn client_addresses(world: &World) -> Vec<bool> {
-    let config = world.zab().config();
-    config.server_lines().map(|l| l.has_client_port()).collect()
-}
-
 #[tokio::test]
-async fn member_lines_list_client_addresses_only_while_a_server_needs_them() {
+async fn operator_that_meets_an_outdated_server_names_the_step_and_changes_nothing() {
     let world = made().await;
-    assert_eq!(client_addresses(&world), [false; 3]);
-    let earlier = "registry.example/quorate:0";
-    world.cluster().earlier_images.insert(earlier.to_owned());
-    let running = operator(&world, "quorate-operator", BEFORE).await;
-    for (image, voters, are_listed) in [
-        (earlier, 3, true),
-        (earlier, 5, true),
-        (BEFORE, 3, false),
-        (BEFORE, 5, false),
-    ] {
-        world.cluster().store.change("zkensembles", NAME, |object| {
-            object["spec"]["image"] = json!(image);
-            object["spec"]["voters"]["replicas"] = json!(voters);
-        });
-        for _ in 0..2 * ROUNDS {
-            work(&world, &[&running], 1).await;
-            let forms = client_addresses(&world);
-            assert!(forms.iter().all(|form| *form == forms[0]), "{forms:?}");
-        }
-        assert_eq!(client_addresses(&world), vec![are_listed; voters]);
-        assert_eq!(condition(&world, "Ready")[0], "True");
-    }
+    (world.cluster().outdated_images).insert(BEFORE.to_owned(), "0.3.0".to_owned());
+    let objects = || {
+        let kinds = [
+            "statefulsets",
+            "configmaps",
+            "services",
+            "poddisruptionbudgets",
+        ];
+        (
+            uids(&world),
+            kinds.map(|kind| Vec::from_iter(world.cluster().store.all(kind).cloned())),
+        )
+    };
+    let before = objects();
+    let upgraded = operator(&world, "quorate-operator", AFTER).await;
+    work(&world, &[&upgraded], ROUNDS).await;
+    assert_eq!(objects(), before);
+    let [status, reason, message] = condition(&world, "Degraded");
+    assert_eq!([status, reason], ["True", "ServersOutdated"]);
+    assert!(
+        message.contains("demo-voter-0 runs 0.3.0")
+            && message.contains("run 0.4.0 everywhere first"),
+        "{message}"
+    );
+    world.cluster().outdated_images.clear();
+    work(&world, &[&upgraded], ROUNDS).await;
+    assert!(before.0.is_disjoint(&uids(&world)));
+    assert_eq!(condition(&world, "Ready")[0], "True");
     assert_eq!(world.zab().journal.violation, None);
 }

@@ -3,7 +3,7 @@
 use quorate_admin::tenant::{
     Login, Provision, Refusal, TenantAction, TenantRequest, TenantUsage, Verifier, check_root,
 };
-use quorate_crd::{DataRetention, Placement, Tenancy, ZkEnsemble, ZkTenant};
+use quorate_crd::{DataRetention, Placement, Reason, Tenancy, ZkEnsemble, ZkTenant};
 
 use crate::members::MemberCommandError;
 use crate::quantity::Size;
@@ -31,17 +31,7 @@ impl Outcome {
     }
 
     pub(super) fn of_error(pod: &str, error: &MemberCommandError) -> Self {
-        match error {
-            MemberCommandError::Unsupported(_) => {
-                let why = format!(
-                    "the server in {pod} is too old for tenants; upgrade the ensemble's image"
-                );
-                Self::refused("ServersOutdated", why)
-            }
-            MemberCommandError::Refused(_) | MemberCommandError::Unknown(_) => {
-                Self::Unavailable(format!("{pod}: {error}"))
-            }
-        }
+        Self::Unavailable(format!("{pod}: {error}"))
     }
 }
 
@@ -158,6 +148,12 @@ pub(super) fn admit<'a>(
     if ensemble.spec.suspend {
         return Err(Outcome::Unavailable("it has spec.suspend set".to_owned()));
     }
+    let mut conditions = status.iter().flat_map(|status| &status.conditions);
+    if let Some(outdated) =
+        conditions.find(|condition| condition.reason == Reason::ServersOutdated.as_str())
+    {
+        return Err(Outcome::Unavailable(outdated.message.clone()));
+    }
     if !status
         .and_then(|status| status.formation.as_ref())
         .is_some_and(|formation| formation.complete)
@@ -197,7 +193,7 @@ impl Admitted<'_> {
         }
     }
 
-    /// Returns the action for a live tenant. `user` is `None` if the server is of an earlier release.
+    /// Returns the action for a live tenant.
     pub(super) fn provision(
         &self,
         tenant: &ZkTenant,
@@ -233,7 +229,8 @@ impl Admitted<'_> {
             });
         // Two consents for one root would let their tenants take it from each other for ever.
         let consent = (rules.adopt.iter()).rfind(|consent| consent.root == tenant.spec.root);
-        let mut wanted = Provision {
+        let is_migrating = self.ensemble.spec.migration.is_some();
+        Ok(TenantAction::Provision(Provision {
             login,
             readers: readers.collect(),
             nodes_max,
@@ -242,25 +239,11 @@ impl Admitted<'_> {
                 qualify(ensemble_of(tenant).0, &consent.tenant) == key_of(tenant)
             }),
             protects_tree: rules.protect_root,
-            ..Provision::default()
-        };
-        let is_moving = origin(tenant).is_some();
-        if user.is_some() {
-            let is_migrating = self.ensemble.spec.migration.is_some();
-            wanted.protects_sessions = rules.protect_sessions.map(|is_on| is_on && !is_migrating);
-            wanted.keeps_earlier_acl =
-                (tenant.spec.login.as_ref()).is_some_and(|login| !login.exclusive);
-            (wanted.user, wanted.previous, wanted.needs_root) = (user, previous, is_moving);
-        } else if is_moving {
-            let why =
-                "the servers of this ensemble are too old to take over a tenant; upgrade its image";
-            return Err(Refusal::new("ServersOutdated", why));
-        } else if let Some(Login::Password {
-            accepts_previous, ..
-        }) = &mut wanted.login
-        {
-            *accepts_previous |= !previous.is_empty();
-        }
-        Ok(TenantAction::Provision(wanted))
+            user,
+            previous,
+            keeps_earlier_acl: (tenant.spec.login.as_ref()).is_some_and(|login| !login.exclusive),
+            needs_root: origin(tenant).is_some(),
+            protects_sessions: rules.protect_sessions.map(|is_on| is_on && !is_migrating),
+        }))
     }
 }

@@ -126,14 +126,13 @@ fn denial(usage: &TenantUsage) -> String {
 }
 
 fn isolation(tenant: &ZkTenant, usage: &TenantUsage) -> Verdict<'static> {
-    match (opening_of_tenant(tenant, usage), usage.authenticates_peers) {
-        (Some((reason, message)), _) => (False, reason, message),
-        (None, None) => (Unknown, "ServersOutdated", "the servers are too old to check their ports and sessions; upgrade the ensemble's image".to_owned()),
-        (None, Some(_)) => match opening_of_ensemble(usage) {
-            Some((reason, message)) => (False, reason, message),
-            None => (True, "AclsSet", "no other client can change a znode, join as a server or take over a session, but \
-                                       an open connection keeps its rights when its password is revoked".to_owned()),
-        },
+    match opening_of_tenant(tenant, usage).or_else(|| opening_of_ensemble(usage)) {
+        Some((reason, message)) => (False, reason, message),
+        None => {
+            let message = "no other client can change a znode, join as a server or take over a session, but an open \
+                           connection keeps its rights when its password is revoked";
+            (True, "AclsSet", message.to_owned())
+        }
     }
 }
 
@@ -179,7 +178,7 @@ fn opening_of_ensemble(usage: &TenantUsage) -> Option<(&'static str, String)> {
             format!("{cause}; have the ensemble's owner {remedy}"),
         )
     };
-    Some(if usage.authenticates_peers == Some(false) {
+    Some(if !usage.authenticates_peers {
         by_owner(
             "PeerPortsOpen",
             "any pod can join the ensemble as a server",
@@ -199,8 +198,7 @@ fn opening_of_ensemble(usage: &TenantUsage) -> Option<(&'static str, String)> {
         let cause = "everyone may change the ACL of /, and so get access to the whole tree";
         by_owner("TreeOpen", cause, "set spec.tenants.protectRoot")
     } else if !usage.protects_sessions {
-        let remedy =
-            "set spec.tenants.protectSessions, once no server is Apache's or of an earlier release";
+        let remedy = "set spec.tenants.protectSessions, once no server is Apache's";
         by_owner(
             "SessionsOpen",
             "any client can take over a session and close it",
@@ -270,15 +268,6 @@ pub(super) async fn write(
     }));
     let params = PatchParams::apply(FIELD_MANAGER).force();
     let written = api.patch_status(&tenant.name_any(), &params, &patch).await;
-    match written.api_context("write the status of the ZkTenant") {
-        // An older CRD lacks `status.provisionedIn`. It allows no change of `spec.ensemble`, so the field is not needed.
-        Err(error) if error.is_crd_outdated() && status.provisioned_in.is_some() => {
-            let status = ZkTenantStatus {
-                provisioned_in: None,
-                ..status.clone()
-            };
-            Box::pin(write(api, tenant, &status)).await
-        }
-        written => written.map(drop),
-    }
+    written.api_context("write the status of the ZkTenant")?;
+    Ok(())
 }

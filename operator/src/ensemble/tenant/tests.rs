@@ -1,7 +1,6 @@
 //! Tests the admission of tenants and the content of their Secrets.
 
 use k8s_openapi::ByteString;
-use kube::client::Body;
 use quorate_admin::tenant::{Login, Refusal, TenantAction};
 use quorate_crd::fixtures::{ensemble, tenant};
 use quorate_crd::{DataRetention, LoginType, ManagingOperator};
@@ -257,41 +256,12 @@ fn tenant_of_an_earlier_release_keeps_its_published_password_and_those_that_only
 }
 
 #[test]
-fn request_for_an_older_server_has_only_the_fields_that_it_knows() {
-    let object = ensemble_with(json!({"protectSessions": true}));
-    let admitted = admit(&tenant("solr"), Some(&object), "").unwrap();
-    let action = json!(
-        admitted
-            .provision(&tenant("solr"), None, Vec::new(), None)
-            .unwrap()
-    );
-    let fields = action["provision"].as_object().unwrap().keys();
-    let mut fields: Vec<&str> = fields.map(String::as_str).collect();
-    fields.sort_unstable();
-    assert_eq!(
-        fields,
-        [
-            "bytesMax",
-            "login",
-            "mayAdopt",
-            "nodesMax",
-            "protectsTree",
-            "readers"
-        ]
-    );
-}
-
-#[test]
 fn tenant_is_isolated_only_once_every_way_in_is_closed() {
     use quorate_admin::tenant::TenantUsage;
     let closed = json!({"authenticatesPeers": true, "protectsSessions": true});
     for (change, expected) in [
         (json!({}), "True AclsSet"),
         (json!({"hasEarlierAcl": true}), "False EarlierAcl"),
-        (
-            json!({"authenticatesPeers": null}),
-            "Unknown ServersOutdated",
-        ),
         (json!({"authenticatesPeers": false}), "False PeerPortsOpen"),
         (json!({"treeAdmin": "digest:app"}), "False TreeOpen"),
         (json!({"isTreeOpen": true}), "False TreeOpen"),
@@ -323,39 +293,6 @@ fn existing_secret_of_somebody_else_is_refused() {
         .err()
         .unwrap();
     assert_eq!(refusal.reason, "SecretNameTaken");
-}
-
-#[tokio::test]
-async fn status_is_written_without_the_field_that_an_older_crd_lacks() {
-    let (sender, accepted) = std::sync::mpsc::channel();
-    let server = tower::service_fn(move |request: hyper::Request<Body>| {
-        let sender = sender.clone();
-        async move {
-            let body = request.into_body().collect_bytes().await.unwrap();
-            let patch: Value = serde_json::from_slice(&body).unwrap();
-            let (code, reply) = if patch["status"].get("provisionedIn").is_some() {
-                let message = ".status.provisionedIn: field not declared in schema";
-                (
-                    500,
-                    json!({"status": "Failure", "code": 500, "message": message}),
-                )
-            } else {
-                sender.send(patch).unwrap();
-                (200, json!(tenant("solr")))
-            };
-            let reply = Body::from(reply.to_string().into_bytes());
-            hyper::Response::builder().status(code).body(reply)
-        }
-    });
-    let api = Api::default_namespaced(kube::Client::new(server, "default"));
-    let status =
-        json!({"observedGeneration": 7, "provisionedIn": {"namespace": "default", "name": "demo"}});
-    let status = serde_json::from_value(status).unwrap();
-    status::write(&api, &tenant("solr"), &status).await.unwrap();
-    assert_eq!(
-        accepted.try_recv().unwrap()["status"]["observedGeneration"],
-        7
-    );
 }
 
 #[test]

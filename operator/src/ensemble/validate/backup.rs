@@ -4,6 +4,7 @@
 //! restarted, slowed down or given credentials for them.
 
 use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{Span, SpanRelativeTo};
 use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup, SITE_ID_COUNT};
 
 use super::{InvalidSpec, ValidatedEnsemble};
@@ -223,9 +224,12 @@ fn is_path(path: &str) -> bool {
     path.is_empty() || path.split('/').all(is_name)
 }
 
+/// Whether `text` is a duration of at least a minute, as the backup agent parses it.
 fn is_duration(text: &str) -> bool {
-    let number = text.strip_suffix(['d', 'h', 'm']);
-    number.is_some_and(|number| number.parse::<u16>().is_ok_and(|number| number > 0))
+    let duration = text
+        .parse::<Span>()
+        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    duration.is_ok_and(|duration| duration.as_mins() > 0)
 }
 
 fn is_zxid(text: &str) -> bool {

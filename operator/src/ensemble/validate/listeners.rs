@@ -1,4 +1,4 @@
-//! Validates `spec.listeners`, including rules that the CRD cannot express or that an older CRD lacks.
+//! Validates `spec.listeners`, including rules that the CRD cannot express.
 
 use std::collections::BTreeSet;
 

@@ -148,9 +148,9 @@ impl ValidatedEnsemble {
             other_ids: observers.chain(backup).collect(),
             votes: site.is_none_or(|site| site.role == SiteRole::Voter),
             prefer_leader: site.is_some_and(|site| site.prefer_leader),
-            // The planner fills these in from the servers' reports.
+            // The planner fills this in from the servers' reports.
             peer_tls_phases: 0,
-            has_client_port: false,
+            has_client_port: true,
         }
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn measure(
             || tree_admin.is_some()
             || !auth.authenticates_peers,
         tree_admin,
-        authenticates_peers: Some(auth.authenticates_peers),
+        authenticates_peers: auth.authenticates_peers,
         protects_sessions: (key.as_deref().and_then(SessionKey::parse))
             .is_some_and(|key| key.is_on),
         has_earlier_acl: wanted.keeps_earlier_acl

@@ -305,7 +305,7 @@ fn usage_counts_open_nodes_and_reports_an_open_tree_until_it_is_protected() {
             open_nodes: 2,
             open_example: Some("/a/open".to_owned()),
             is_tree_open: !protects_tree,
-            authenticates_peers: Some(true),
+            authenticates_peers: true,
             ..TenantUsage::default()
         };
         let wanted = provision(Provision {

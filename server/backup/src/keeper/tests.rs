@@ -122,8 +122,7 @@ fn import_of_every_snapshot_version_preserves_data_acls_stats_and_sequence_count
 
 #[test]
 fn snapshot_fixture_from_independent_encoder_imports_with_expected_data() {
-    let byte = |at| u8::from_str_radix(FOREIGN_V6.get(at..at + 2).unwrap(), 16).unwrap();
-    let file: Vec<u8> = (0..FOREIGN_V6.len()).step_by(2).map(byte).collect();
+    let file = hex::decode(FOREIGN_V6).unwrap();
     let result = convert(file.as_slice()).unwrap();
     let (data, acl, stat) = node(&result.database, "/log").unwrap();
     assert_eq!((data, acl), ("abc".repeat(60).into(), Some(digest_acl())));

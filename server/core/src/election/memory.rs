@@ -85,7 +85,7 @@ pub(crate) struct ElectionMemory {
     has_counted: bool,
     /// Whether another voter has shown that the ensemble has a history, so that this server must not found a new one.
     knows_of_history: bool,
-    /// The members whose latest notification came from Apache ZooKeeper, or from a Quorate release without `SenderHistory`.
+    /// The members whose latest notification came from Apache ZooKeeper.
     members_on_apache: BTreeSet<Sid>,
     /// The members whose latest notification came from ZooKeeper 3.4.
     members_on_3_4: BTreeSet<Sid>,

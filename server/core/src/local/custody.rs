@@ -51,7 +51,7 @@ pub(crate) struct Custody {
 pub(crate) struct Offer<'a> {
     pub(crate) leader: Sid,
     pub(crate) epoch: Epoch,
-    /// `None` for Apache servers and earlier releases.
+    /// `None` for Apache servers.
     pub(crate) history: Option<&'a LeaderHistory>,
 }
 

@@ -198,17 +198,6 @@ impl SessionTracker {
         alive
     }
 
-    /// Returns the sessions that have reconnected under this leader and are now owned by a server other than `owner`.
-    pub(crate) fn reconnected_elsewhere(
-        &self,
-        owner: Owner,
-    ) -> impl Iterator<Item = SessionId> + '_ {
-        let sessions = self.sessions.iter();
-        sessions
-            .filter(move |(_, s)| s.reconnected && s.owner != Some(owner))
-            .map(|(id, _)| *id)
-    }
-
     /// Transfers the sessions owned by a learner's closed link `from` to its new link `to`. Sessions that have moved to
     /// another server stay there.
     pub(crate) fn reassign_link(&mut self, from: LinkId, to: LinkId) {

@@ -1,7 +1,7 @@
 //! A server's statement about itself, and the comparison of two statements.
 //!
 //! The lineage and the forks of the timelines decide. The id in the registry and the leap in the epoch stand in for them
-//! where a server has none: it runs an earlier release, is loading its data, or has had only leaders without a timeline.
+//! where a server has none: it is loading its data, or has had only leaders without a timeline.
 
 use std::cmp::Ordering;
 

@@ -365,7 +365,7 @@ impl Leading {
             self.lease_link_packet(id, &packet, local, now, out);
             return Ok(());
         };
-        let (state, reports_progress) = (link.state, link.capabilities.lease_link);
+        let (state, reports_progress) = (link.state, link.capabilities.quorate);
         let synced_to = link.synced_to;
         if let (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info)) =
             (state, &packet)
@@ -525,7 +525,7 @@ impl Leading {
                 if let (LinkState::Serving, Some((last, committed))) = (link.state, sent) {
                     let behind = if link.observer { committed } else { last };
                     link.lag.pinged(zxid, behind, now.mono);
-                    if !link.capabilities.sessions {
+                    if !link.capabilities.quorate {
                         self.touch_reports.record_ping(*id, local, now.mono);
                     }
                 }
@@ -579,7 +579,7 @@ impl Leading {
     pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::LogEntry> {
         out.push(Output::QuorumPort { open: false });
         for (id, link) in &self.links {
-            if link.is_serving() && link.capabilities.sessions {
+            if link.is_serving() && link.capabilities.quorate {
                 send_sessions(*id, SessionPacket::EpochSealed, out);
             }
         }

@@ -5,7 +5,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
 use crate::helpers::THREE;
-use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, old_release, z};
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, apache, z};
 
 /// Runs for a second, and returns whether the server sent only polls: notifications without a candidate and from before `round`,
 /// which make the peers reply with their votes. The transport keeps only one message per peer.
@@ -19,7 +19,7 @@ fn only_polls(s: &mut ScriptedServer, round: Round) -> bool {
 #[test]
 fn vote_that_arrived_before_the_election_is_requested_again() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.lead(&[old_release(1)]);
+    let links = s.lead(&[apache(1)]);
     let vote = WireVote {
         leader: Some(Sid(1)),
         zxid: Some(Zxid::ZERO),
@@ -38,7 +38,7 @@ fn vote_that_arrived_before_the_election_is_requested_again() {
     assert_eq!(own.vote.leader, Some(Sid(3)));
     s.votes(Sid(1), ServerState::Looking, own.vote, own.round);
     s.run(300);
-    let links = s.connect_followers(&[old_release(1)], Zxid::ZERO);
+    let links = s.connect_followers(&[apache(1)], Zxid::ZERO);
     s.finish_sync(&links);
     assert!(s.peer.status().serving);
 }
@@ -54,9 +54,9 @@ fn voters_that_are_not_known_to_run_apache_get_only_current_votes() {
 #[test]
 fn newleader_does_not_separate_a_proposal_from_its_commit() {
     let mut s = Setup::new(3, THREE).start();
-    let first = s.lead(&[old_release(2)]);
+    let first = s.lead(&[apache(2)]);
     s.client();
-    let second = s.connect_followers(&[old_release(1)], Zxid::ZERO);
+    let second = s.connect_followers(&[apache(1)], Zxid::ZERO);
     s.ack(&first);
     let sent = s.take_sent(second[0]);
     let is_in_order = matches!(
@@ -78,7 +78,7 @@ fn acknowledgements_of_a_diff_neither_end_nor_complete_the_synchronization() {
     setup.log = vec![z(1, 1), z(1, 2), z(1, 3)];
     let mut s = setup.start();
     s.all_agree();
-    let links = s.connect_followers(&[old_release(1), old_release(2)], z(1, 1));
+    let links = s.connect_followers(&[apache(1), apache(2)], z(1, 1));
     for zxid in [z(1, 2), z(2, 0), z(1, 3)] {
         s.receive(links[0], Packet::Ack(zxid));
     }

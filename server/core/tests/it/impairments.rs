@@ -83,7 +83,6 @@ fn skewed_clock_is_not_mistaken_for_replication_delay() {
         None
     );
     assert_eq!(stream(&mut observer(false), 200, |now| (now, 0)), None);
-    assert_eq!(stream(&mut observer(false), 200, |_| (0, 0)), None);
 }
 
 #[test]

@@ -56,7 +56,8 @@ fn idle_client_keeps_its_connection_across_an_epoch_that_never_served() {
         s.ack_epoch(link, s.peer.status().zxid_logged);
         link
     };
-    rejoins(&mut s);
+    let silent = rejoins(&mut s);
+    s.mute.push(silent);
     assert_eq!(
         (s.peer.status().epoch.0, s.peer.status().serving),
         (2, false)

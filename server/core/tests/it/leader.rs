@@ -1,4 +1,4 @@
-//! Tests a leader against scripted learners that are slow, misconfigured, from an older release, or have a conflicting
+//! Tests a leader against scripted learners that are slow, misconfigured, without extensions, or have a conflicting
 //! history.
 
 use zk_core::{DiskOp, Input, LinkId};
@@ -10,7 +10,7 @@ use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use crate::helpers::{THREE, create};
 use crate::scripted::{
-    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, no_change, old_release, z,
+    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, apache, info, no_change, z,
 };
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
@@ -358,7 +358,7 @@ fn leadership_transfer_fails_when_over_20_000_requests_are_queued() {
 fn transfer_falls_back_to_an_election_if_no_quorum_supports_direct_transfer() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     let mut s = Setup::new(3, &five).start();
-    let links = s.lead(&[old_release(1), info(2), old_release(4)]);
+    let links = s.lead(&[apache(1), info(2), apache(4)]);
     s.votes.clear();
     request_transfer(&mut s, 2);
     for link in links {
@@ -372,7 +372,7 @@ fn transfer_falls_back_to_an_election_if_no_quorum_supports_direct_transfer() {
 fn leadership_transfer_is_announced_only_to_synced_learners_that_support_it() {
     let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
     let mut s = Setup::new(3, &observed).start();
-    let links = s.lead(&[old_release(1), info(2)]);
+    let links = s.lead(&[apache(1), info(2)]);
     let observer = s.accept_link();
     s.receive(observer, Packet::ObserverInfo(info(4)));
     s.ack_epoch(observer, Zxid::ZERO);
@@ -410,7 +410,7 @@ fn leader_approves_a_followers_shutdown_only_once_another_voter_is_synced() {
 
 #[test]
 fn removed_leader_ignores_revalidation_and_steps_down_by_sync_limit() {
-    let (mut s, links) = proposes(&[info(1), old_release(2)], None, Some("3"));
+    let (mut s, links) = proposes(&[info(1), apache(2)], None, Some("3"));
     for link in &links {
         s.take_sent(*link);
     }
@@ -435,43 +435,9 @@ fn removed_leader_ignores_revalidation_and_steps_down_by_sync_limit() {
 }
 
 #[test]
-fn leader_notifies_the_previous_server_when_a_session_moves() {
-    let (mut s, [one, two]) = three();
-    let session = SessionId(0x77);
-    let begins = zk_wire::quorum::ForwardedRequest {
-        session,
-        xid: zk_wire::Xid(0),
-        op: zk_wire::client::OpCode::CreateSession.to_wire(),
-        body: bytes::Bytes::copy_from_slice(&6000_i32.to_be_bytes()),
-        auth: Vec::new(),
-    };
-    s.receive(one, Packet::Request(begins));
-    s.ack(&[one, two]);
-    let returns = Packet::Revalidate {
-        session,
-        timeout_ms: 6000,
-    };
-    let valid = [Packet::Revalidated {
-        session,
-        valid: true,
-    }];
-    s.take_sent(one);
-    s.take_sent(two);
-    s.receive(one, returns.clone());
-    assert_eq!(s.take_sent(one), valid, "it stays");
-    s.take_sent(two);
-    s.receive(two, returns);
-    assert_eq!(s.take_sent(two), valid);
-    assert_eq!(
-        s.take_sent(one),
-        [Packet::Transfer(TransferPacket::Moved(session))]
-    );
-}
-
-#[test]
 fn digest_comparison_asks_only_capable_learners_at_most_once_per_sync_limit() {
     let mut s = Setup::new(3, THREE).start();
-    let links = s.lead(&[info(1), old_release(2)]);
+    let links = s.lead(&[info(1), apache(2)]);
     let differs = Packet::Comparison(ComparisonPacket::Differs);
     let ask = [Packet::Comparison(ComparisonPacket::Ask)];
     s.take_sent(links[0]);

@@ -10,7 +10,7 @@ use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
 use crate::helpers::THREE;
 use crate::learner::{new_leader, says, serves, start_learner};
-use crate::scripted::{ScriptedServer, Setup, TICK_MS, info, old_release, process, z};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, apache, info, process, z};
 use crate::stray_packets::{BEAT, proposal};
 
 const SESSION: SessionId = SessionId(77);
@@ -136,7 +136,7 @@ fn heartbeats_and_digest_comparisons_go_only_to_observers_that_support_them() {
         supports_heartbeats: true,
         ..info(4)
     };
-    let [ours, other] = [ours, old_release(5)].map(|info| is_served(&mut s, info));
+    let [ours, other] = [ours, apache(5)].map(|info| is_served(&mut s, info));
     let ask = Packet::Comparison(ComparisonPacket::Ask);
     says(&mut s, leader, [ask.clone(), Packet::Heartbeat(BEAT)]);
     s.run(500);
@@ -190,7 +190,7 @@ fn observer_link_stays_open_until_the_observer_or_the_leader_disconnects() {
 #[test]
 fn session_moves_are_relayed_only_to_observers_that_support_tracking_them() {
     let (mut s, leader) = serves(setup(1, true));
-    let links = [process(4, 1), info(5), old_release(6)].map(|info| is_served(&mut s, info));
+    let links = [process(4, 1), info(5), apache(6)].map(|info| is_served(&mut s, info));
     let id = MoveId {
         epoch: Epoch(1),
         counter: 1,

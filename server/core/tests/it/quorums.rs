@@ -10,7 +10,7 @@ use zk_wire::{Epoch, Id, Sid, Zxid};
 
 use crate::helpers::{THREE, create};
 use crate::leader::{proposals, proposes, sync, three};
-use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, old_release, z};
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, apache, info, z};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
 
@@ -45,10 +45,9 @@ fn new_epoch_waits_for_a_quorum_and_exceeds_all_its_accepted_epochs() {
 }
 
 #[test]
-fn only_a_voter_or_former_learner_with_a_higher_accepted_epoch_deposes_the_leader() {
+fn only_a_voter_or_quorate_learner_with_a_higher_accepted_epoch_deposes_the_leader() {
     let non_voter = |current: u32, accepted| LearnerInfo {
         instance: Some(Instance {
-            has_timeline: false,
             lineage: None,
             id: 7,
             current_epoch: Some(Epoch(current)),
@@ -59,9 +58,9 @@ fn only_a_voter_or_former_learner_with_a_higher_accepted_epoch_deposes_the_leade
         (promised(1, 1), true),
         (promised(7, 2), true),
         (promised(1, 2), false),
-        (non_voter(0, 2), true),
+        (non_voter(0, 2), false),
         (non_voter(1, 2), false),
-        (non_voter(1, 1 << 17), true),
+        (non_voter(1, 1 << 17), false),
     ] {
         let mut s = Setup::new(3, THREE).start();
         s.lead(&[crate::scripted::info(2)]);
@@ -188,7 +187,7 @@ fn learner_that_needs_a_snap_causes_no_log_read() {
     setup.log = vec![z(1, 1), z(2, 1)];
     let mut s = setup.start();
     s.lead(&[info(2)]);
-    let link = s.connect_followers(&[old_release(1)], z(1, 9))[0];
+    let link = s.connect_followers(&[apache(1)], z(1, 9))[0];
     assert!(s.pending_disk_op().is_none());
     assert!(
         s.take_sent(link)

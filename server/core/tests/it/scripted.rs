@@ -1,5 +1,5 @@
 //! A test harness that runs one real server against peers whose packets the test scripts. It covers message orders that
-//! a reliable network never produces, and peers from older releases.
+//! a reliable network never produces, and peers without extensions.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -56,7 +56,6 @@ pub(crate) fn process(sid: i64, id: u64) -> LearnerInfo {
     let current_epoch = Some(Epoch(0));
     LearnerInfo {
         instance: Some(Instance {
-            has_timeline: false,
             lineage: None,
             id,
             current_epoch,
@@ -74,17 +73,15 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         supports_transfer: true,
         supports_heartbeats: false,
         supports_keeper: false,
-        supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
-        supports_probes: false,
         wants_log: false,
         instance: None,
     }
 }
 
-/// Returns the handshake of a follower whose release does not support leadership transfers.
-pub(crate) fn old_release(sid: i64) -> LearnerInfo {
+/// Returns the handshake of an Apache follower, which does not support leadership transfers.
+pub(crate) fn apache(sid: i64) -> LearnerInfo {
     LearnerInfo {
         supports_transfer: false,
         ..info(sid)

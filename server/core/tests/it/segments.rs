@@ -28,11 +28,10 @@ fn leader() -> (ScriptedServer, LinkId) {
 
 /// Connects a follower that has a backup agent, and so asks for log segments. Its log ends at `last`.
 fn join(s: &mut ScriptedServer, last: Zxid) -> LinkId {
-    let mut info = LearnerInfo {
+    let info = LearnerInfo {
         wants_log: true,
         ..process(1, 7)
     };
-    info.instance.as_mut().unwrap().has_timeline = true;
     let link = s.connect_followers(&[info], last)[0];
     s.take_sent(link);
     link

@@ -6,7 +6,7 @@ use zk_wire::quorum::{ForwardedRequest, LearnerInfo, Packet};
 use zk_wire::{SessionId, Xid, Zxid};
 
 use crate::helpers::THREE;
-use crate::scripted::{ScriptedServer, Setup, TICK_MS, info, old_release, process};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, apache, info, process};
 
 const SESSION: SessionId = SessionId(0x77);
 const TIMEOUT_MS: i32 = 2000;
@@ -40,7 +40,7 @@ fn report(touched: Vec<(SessionId, i32)>) -> Packet {
 
 #[test]
 fn constant_delay_of_session_touch_reports_does_not_prevent_expiry() {
-    let (mut s, _) = after_silence(old_release(1));
+    let (mut s, _) = after_silence(apache(1));
     s.mute.clear();
     s.run(5 * TICK_MS);
     assert_eq!(s.reported("SessionExpired"), 1);
@@ -48,7 +48,7 @@ fn constant_delay_of_session_touch_reports_does_not_prevent_expiry() {
 
 #[test]
 fn a_session_on_a_silent_apache_learner_lasts_until_the_learner_has_timed_out() {
-    let (mut s, link) = after_silence(old_release(1));
+    let (mut s, link) = after_silence(apache(1));
     s.run((2 * SYNC_LIMIT - 4) * TICK_MS);
     assert!(s.closed.iter().any(|(closed, _)| *closed == link));
     assert_eq!(s.reported("SessionExpired"), 0);
@@ -59,7 +59,7 @@ fn a_session_on_a_silent_apache_learner_lasts_until_the_learner_has_timed_out() 
 #[test]
 fn session_expires_only_if_the_delayed_touch_reports_omit_it() {
     for (touched, expired) in [(vec![(SESSION, TIMEOUT_MS)], 0), (vec![], 1)] {
-        let (mut s, link) = after_silence(old_release(1));
+        let (mut s, link) = after_silence(apache(1));
         s.receive(link, report(vec![]));
         s.run(TICK_MS);
         assert_eq!(
@@ -78,7 +78,7 @@ fn session_expires_only_if_the_delayed_touch_reports_omit_it() {
 
 #[test]
 fn expiry_does_not_wait_for_a_learner_that_closed_its_link() {
-    let (mut s, link) = after_silence(old_release(1));
+    let (mut s, link) = after_silence(apache(1));
     s.give(Input::LinkClosed { link });
     s.run(TICK_MS / 2);
     assert_eq!(s.reported("SessionExpired"), 1);

@@ -13,7 +13,6 @@ const TIMEOUT_TICKS: u64 = INIT_LIMIT + SYNC_LIMIT + 1;
 fn current(sid: i64) -> LearnerInfo {
     LearnerInfo {
         supports_heartbeats: true,
-        supports_lease_link: true,
         ..process(sid, 1)
     }
 }

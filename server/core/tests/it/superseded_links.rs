@@ -6,7 +6,7 @@ use zk_wire::Zxid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
 use crate::helpers::THREE;
-use crate::scripted::{ScriptedServer, Setup, info, old_release, process, z};
+use crate::scripted::{ScriptedServer, Setup, apache, info, process, z};
 
 fn leader_of(first: LearnerInfo) -> (ScriptedServer, LinkId) {
     let mut s = Setup::new(3, THREE).start();
@@ -16,7 +16,7 @@ fn leader_of(first: LearnerInfo) -> (ScriptedServer, LinkId) {
 
 #[test]
 fn a_delayed_ack_of_a_truncated_transaction_commits_nothing() {
-    for follower in [process(1, 7), info(1), old_release(1)] {
+    for follower in [process(1, 7), info(1), apache(1)] {
         let (mut s, old) = leader_of(follower.clone());
         s.client();
         let new = s.connect_followers(&[follower], z(1, 1))[0];
@@ -37,7 +37,11 @@ fn clone_of_a_running_follower_is_rejected_as_a_duplicate_id() {
     let (mut s, original) = leader_of(process(1, 7));
     let clone = s.accept_link();
     s.receive(clone, Packet::FollowerInfo(process(1, 8)));
-    assert_eq!(s.take_sent(clone), [Packet::DuplicateId]);
+    let sent = s.take_sent(clone);
+    assert!(
+        matches!(sent[..], [Packet::History(_), Packet::DuplicateId]),
+        "{sent:?}"
+    );
     assert!(s.has_closed(clone) && !s.has_closed(original));
 }
 
@@ -47,7 +51,8 @@ fn a_restarted_follower_is_admitted_when_its_old_link_ends() {
     s.mute.push(old);
     let new = s.accept_link();
     s.receive(new, Packet::FollowerInfo(process(1, 8)));
-    assert_eq!(s.take_sent(new), []);
+    let sent = s.take_sent(new);
+    assert!(matches!(sent[..], [Packet::History(_)]), "{sent:?}");
     s.close_link(old);
     s.ack_epoch(new, Zxid::ZERO);
     s.finish_sync(&[new]);

@@ -1,12 +1,11 @@
-//! `POST /v1/bootstrap`, formerly `/v1/form`: the operator or an administrator asserts that this server's empty data
-//! directory never held data. The server then gets its vote, so that an ensemble can bootstrap although
-//! `db.autocreate` is off.
+//! `POST /v1/bootstrap`: the operator or an administrator asserts that this server's empty data directory never held
+//! data. The server then gets its vote, so that an ensemble can bootstrap although `db.autocreate` is off.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use quorate_admin::commands::BootstrapRequest;
@@ -17,6 +16,7 @@ use zk_storage::{StdFs, restored};
 
 use super::failure::failure;
 use super::instance::reject_if_stale;
+use super::parameters::QueryParameters;
 use super::state::AdminContext;
 
 /// Maximum time to wait until the permission to bootstrap is durable on disk.
@@ -26,23 +26,17 @@ const DURABLE_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Serialize)]
 struct BootstrapResponse {
     bootstrapped: bool,
-    /// Repeats `bootstrapped` under its former name, which clients of earlier releases read.
-    formed: bool,
 }
 
 fn success() -> Response {
-    Json(BootstrapResponse {
-        bootstrapped: true,
-        formed: true,
-    })
-    .into_response()
+    Json(BootstrapResponse { bootstrapped: true }).into_response()
 }
 
 /// Handles `POST /v1/bootstrap`: lets this server vote with its empty data directory, or with a backup that was staged
 /// in `dataDir/restored`.
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
-    Query(asked): Query<BootstrapRequest>,
+    QueryParameters(asked): QueryParameters<BootstrapRequest>,
 ) -> Response {
     let Some(ensemble_id) = &asked.ensemble_id else {
         let why =
@@ -56,7 +50,7 @@ pub(super) async fn post(
     }
     // The caller concluded from a status response that the data directory is new. That conclusion is valid only if this
     // server has not restarted since.
-    if let Some(refusal) = reject_if_stale(&asked.instance, &admin.instance_id) {
+    if let Some(refusal) = reject_if_stale(asked.instance_id.as_deref(), &admin.instance_id) {
         return refusal;
     }
     match (asked.restored, admin.staged_restore.zxid()) {

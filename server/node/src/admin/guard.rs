@@ -60,8 +60,8 @@ impl Guard {
     }
 }
 
-/// Middleware that runs the handler only if the request passes the access checks, and then writes the audit record if
-/// one is due.
+/// Middleware that runs the handler only if the request passes the checks of its access and its parameters, and then
+/// writes the audit record if one is due.
 pub(super) async fn enforce(
     State(guard): State<Guard>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
@@ -70,7 +70,11 @@ pub(super) async fn enforce(
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let login = audit::login(&parts.headers);
-    let response = match guard.admit(from, &parts).await {
+    let admitted = guard.admit(from, &parts).await.and_then(|identities| {
+        guard.route.parameters.check(&parts, &body)?;
+        Ok(identities)
+    });
+    let response = match admitted {
         Ok(identities) => {
             parts.extensions.insert(identities);
             next.run(Request::from_parts(parts, body)).await

@@ -5,13 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use quorate_tracing_setup::{Levels, ParseLevelsError};
 use serde::{Deserialize, Serialize};
 
 use super::failure::failure;
+use super::parameters::QueryParameters;
 use crate::context::ServerContext;
 
 /// Default duration of a log level override, in seconds.
@@ -22,6 +23,7 @@ const SECONDS_MAX: u64 = 86_400;
 
 /// Query parameters of `POST /v1/log/level`.
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct LogLevelParams {
     level: Option<String>,
     seconds: Option<u64>,
@@ -56,7 +58,7 @@ fn page(context: &ServerContext) -> Response {
 /// Overrides the log levels for a limited time. A request without `level` cancels all overrides.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
-    Query(asked): Query<LogLevelParams>,
+    QueryParameters(asked): QueryParameters<LogLevelParams>,
 ) -> Response {
     let seconds = asked.seconds.unwrap_or(DEFAULT_SECONDS);
     if !(1..=SECONDS_MAX).contains(&seconds) {

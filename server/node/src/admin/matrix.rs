@@ -220,13 +220,8 @@ fn was_admitted(status: StatusCode) -> bool {
 async fn check_access_matrix(login: PageLogin, lines: &str) {
     let server = Server::start(lines).await;
     server.set_up_acls().await;
-    let bootstrap = ROUTES.iter().find(|route| route.path == "/v1/bootstrap");
-    let former = (bootstrap.unwrap(), "/v1/form".to_owned());
-    for (route, path) in ROUTES
-        .iter()
-        .map(|route| (route, path(route)))
-        .chain([former])
-    {
+    for route in ROUTES {
+        let path = path(route);
         for (from, here) in [(LOCAL, true), (REMOTE, false)] {
             let who = route.access;
             let holds = |may: super::Grant| may.allows(here, login);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use quorate_admin::commands::{self, VoteRequest};
@@ -13,6 +13,7 @@ use zk_core::vote_move::VoteAction;
 
 use super::failure::failure;
 use super::instance::reject_if_stale;
+use super::parameters::QueryParameters;
 use super::state::AdminContext;
 use crate::migration::{self, MigrationActionError};
 
@@ -25,9 +26,9 @@ struct MigrationResponse {
 /// Handles `POST /v1/migration`, and schedules a restart if the action made this server gain or lose its right to vote.
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
-    Query(asked): Query<VoteRequest>,
+    QueryParameters(asked): QueryParameters<VoteRequest>,
 ) -> Response {
-    if let Some(refusal) = reject_if_stale(&asked.instance, &admin.instance_id) {
+    if let Some(refusal) = reject_if_stale(asked.instance_id.as_deref(), &admin.instance_id) {
         return refusal;
     }
     let action = match asked.action {

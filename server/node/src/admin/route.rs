@@ -8,6 +8,7 @@ use axum::routing::MethodRouter;
 use super::access::AccessPolicy;
 use super::cross_site::HostPolicy;
 use super::failure::{RequestRejection, failure};
+use super::parameters::ParameterSource;
 use super::state::AdminContext;
 use super::{commands, page};
 use crate::restore::Restorer;
@@ -22,7 +23,7 @@ pub struct AdminRoute {
     pub method: &'static str,
     /// The URL path. For an Apache command, it is relative to `admin.commandURL`.
     pub(super) path: &'static str,
-    /// Other paths with the same handler, access policy and audit record. docs/reference/access.md does not list them.
+    /// Apache's short names for a command. docs/reference/access.md does not list them.
     aliases: &'static [&'static str],
     /// The classes of caller that may use the route.
     pub access: AccessPolicy,
@@ -34,6 +35,7 @@ pub struct AdminRoute {
     pub(super) host_policy: HostPolicy,
     /// Whether the route is available while the server is still loading its data directory.
     pub(super) available_while_loading: bool,
+    pub(super) parameters: ParameterSource,
     handler: RouteHandler,
 }
 
@@ -71,6 +73,7 @@ impl AdminRoute {
             host_policy: HostPolicy::KnownHost,
             available_while_loading: false,
             aliases: &[],
+            parameters: ParameterSource::None,
             handler: RouteHandler::Native(handler),
         }
     }
@@ -104,12 +107,13 @@ impl AdminRoute {
             host_policy: HostPolicy::KnownHost,
             available_while_loading: false,
             aliases,
+            parameters: ParameterSource::Unchecked,
             handler: RouteHandler::Command,
         }
     }
 
-    pub(super) const fn with_aliases(self, aliases: &'static [&'static str]) -> Self {
-        Self { aliases, ..self }
+    pub(super) const fn with_parameters_in(self, parameters: ParameterSource) -> Self {
+        Self { parameters, ..self }
     }
 
     pub(super) const fn with_post_method(self) -> Self {

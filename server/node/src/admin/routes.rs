@@ -5,13 +5,14 @@
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 use quorate_admin::balance::{LOAD_PATH, SHED_PATH};
-use quorate_admin::commands::{FORM_PATH, MIGRATION_PATH, RECONFIG_PATH, TRANSFER_PATH};
+use quorate_admin::commands::{BOOTSTRAP_PATH, MIGRATION_PATH, RECONFIG_PATH, TRANSFER_PATH};
 use quorate_admin::site::{REGISTRY_PATH, SURVEY_PATH};
 use quorate_admin::status::STATUS_PATH;
 use quorate_admin::tenant::TENANTS_PATH;
 
 use super::access::AccessPolicy;
 use super::cross_site::HostPolicy;
+use super::parameters::ParameterSource::{Body, Query};
 use super::route::AdminRoute;
 use super::{
     bootstrap, connections, log_level, migration, page, probes, reconfig, restore, site, status,
@@ -70,29 +71,32 @@ pub static ROUTES: &[AdminRoute] = &[
         "setLogLevel",
         "changes the log levels for a limited time",
         |s| post(log_level::post).with_state(s.admin.context.clone()),
-    ),
+    )
+    .with_parameters_in(Query),
     AdminRoute::post(
         TRANSFER_PATH,
         AccessPolicy::LOCAL_OR_ROOT_ADMIN,
         "transferLead",
         "transfers the leadership",
         |s| post(transfer::post).with_state(s.admin.core.clone()),
-    ),
+    )
+    .with_parameters_in(Query),
     AdminRoute::post(
-        "/v1/bootstrap",
+        BOOTSTRAP_PATH,
         AccessPolicy::LOCAL_OR_SUPER,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
         |s| post(bootstrap::post).with_state(s.admin.clone()),
     )
-    .with_aliases(&[FORM_PATH]),
+    .with_parameters_in(Query),
     AdminRoute::post(
         MIGRATION_PATH,
         AccessPolicy::LOCAL_OR_SUPER,
         "moveVote",
         "moves a vote between an old server and this one, in a migration",
         |s| post(migration::post).with_state(s.admin.clone()),
-    ),
+    )
+    .with_parameters_in(Query),
     AdminRoute::post(
         RECONFIG_PATH,
         AccessPolicy::LOCAL_OR_SUPER,
@@ -103,7 +107,8 @@ pub static ROUTES: &[AdminRoute] = &[
                 .layer(DefaultBodyLimit::max(reconfig::BODY_LEN_MAX))
                 .with_state(s.admin.port.clone())
         },
-    ),
+    )
+    .with_parameters_in(Body),
     AdminRoute::post(
         "/v1/restore",
         AccessPolicy::LOCAL_OR_SUPER,
@@ -127,7 +132,8 @@ pub static ROUTES: &[AdminRoute] = &[
                 .layer(DefaultBodyLimit::max(connections::BODY_LEN_MAX))
                 .with_state(s.admin.core.clone())
         },
-    ),
+    )
+    .with_parameters_in(Body),
     AdminRoute::get(
         TENANTS_PATH,
         AccessPolicy::ANYONE,
@@ -144,13 +150,15 @@ pub static ROUTES: &[AdminRoute] = &[
                 .layer(DefaultBodyLimit::max(tenants::BODY_LEN_MAX))
                 .with_state(s.admin.clone())
         },
-    ),
+    )
+    .with_parameters_in(Body),
     AdminRoute::get(
         SURVEY_PATH,
         AccessPolicy::LOCAL_OR_SUPER,
         "queries the servers of all sites",
         |s| site::limited(post(site::survey), &s.admin),
     )
+    .with_parameters_in(Body)
     .with_post_method(),
     AdminRoute::post(
         REGISTRY_PATH,
@@ -158,13 +166,15 @@ pub static ROUTES: &[AdminRoute] = &[
         "setSiteRegistry",
         "replaces the registry of sites",
         |s| site::limited(post(site::registry), &s.admin),
-    ),
+    )
+    .with_parameters_in(Body),
     AdminRoute::get(
         PEER_PATH,
         AccessPolicy::ANYONE,
         "answers a server of another site, if the request is signed with the sites' secret",
         |s| site::limited(post(site::peer), &s.admin),
     )
+    .with_parameters_in(Body)
     .with_post_method()
     .available_while_loading(),
     AdminRoute::get("/", AccessPolicy::ANYONE, "redirects to the page", |_| {

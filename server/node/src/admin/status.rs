@@ -23,7 +23,6 @@ struct LoadingPage {
     /// A message that explains why the full status is not available yet.
     error: String,
     version: &'static str,
-    #[serde(flatten, with = "quorate_admin::status::instance_id")]
     instance_id: String,
     ensemble_id: Option<String>,
     /// Number of znodes loaded so far.
@@ -86,7 +85,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         history: s.history.name().into(),
         blocker: s.blocker.as_ref().map(|b| blocker_page(b, data_dir)),
         lineage: s.lineage.map(lineage_page),
-        forks: Some(s.forks.iter().map(fork_page).collect()),
+        forks: s.forks.iter().map(fork_page).collect(),
         restored: admin.staged_restore.zxid(),
         joining: s.joining,
         migration: crate::migration::page(&admin.context.settings, &admin.migration, s),
@@ -101,7 +100,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         connections: admin.port.clients.count(),
         watches: s.watches,
         outstanding: s.outstanding,
-        capacity: Some(capacity_page(&s.capacity, set_aside_bytes)),
+        capacity: capacity_page(&s.capacity, set_aside_bytes),
         config,
         settings: settings_page(&admin.context.active_settings()),
         configured_client_port: admin.context.active_settings().settings.client_port,

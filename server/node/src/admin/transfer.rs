@@ -6,12 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use quorate_admin::commands::{TransferReply, TransferRequest};
 use zk_wire::Sid;
 
+use super::parameters::QueryParameters;
 use crate::core_handle::CoreHandle;
 
 /// Default deadline of a leadership transfer.
@@ -23,7 +24,7 @@ const DEADLINE_MAX_MS: u64 = 10_000;
 /// Handles `POST /v1/leader/transfer`, and responds with 409 if the transfer fails.
 pub(super) async fn post(
     State(core): State<Arc<CoreHandle>>,
-    Query(asked): Query<TransferRequest>,
+    QueryParameters(asked): QueryParameters<TransferRequest>,
 ) -> Response {
     let deadline_ms = asked
         .deadline_ms

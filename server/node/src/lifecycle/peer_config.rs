@@ -14,7 +14,7 @@ use crate::net::quorum_port::field_len_max;
 /// The server id that a standalone server embeds in its session ids.
 const STANDALONE_SID: Sid = Sid(1);
 
-/// Returns the maximum transaction size that Apache's servers, earlier Quorate releases and the log format all accept.
+/// Returns the maximum transaction size that both Apache's servers and the log format accept.
 fn txn_bytes(limits: &Limits) -> u64 {
     let apache = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
     let len = apache.min(field_len_max(limits.jute_maxbuffer)) as u64;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_settings::{
     ConfigError, JAAS_KEY, LoginFiles, PodIdentity, RuntimeSettings, SUPER_PASSWORD_KEY, Settings,
-    USERS_DIR_KEY, affects_sasl_users, changed_keys, is_runtime, read_text, revision_of,
+    USERS_DIR_KEY, affects_sasl_users, changed_keys, is_runtime, read_properties, revision_of,
 };
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
@@ -78,7 +78,7 @@ fn load_if_changed(
     let Settings { path, flags, .. } = initial;
     let reloads_config = initial.runtime.revision.is_some();
     let text = if reloads_config {
-        read_text(path).map_err(|e| RejectedSettings {
+        read_properties(path).map_err(|e| RejectedSettings {
             revision: None,
             error: e.to_string(),
         })?

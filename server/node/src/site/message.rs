@@ -79,7 +79,7 @@ pub struct RefusalBody {
     error: String,
     /// The reason for the refusal.
     pub refusal: Refusal,
-    /// `None` if the callee belongs to no site, runs an earlier release, or cannot read the call.
+    /// `None` if the callee belongs to no site or cannot read the call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) from: Option<Box<ServerState>>,
 }

@@ -24,7 +24,7 @@ pub(super) struct ServerState {
     pub(super) probe_token: Option<String>,
 }
 
-/// The wire format of [`ServerState`]. Earlier releases omit the fields that have a default.
+/// The wire format of [`ServerState`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ServerStateText {
@@ -32,20 +32,16 @@ struct ServerStateText {
     line: String,
     /// The id of the registry.
     lineage: Option<String>,
-    #[serde(default)]
     removed: Vec<Tombstone>,
-    #[serde(default)]
     history: HistoryText,
     config: String,
     leads: bool,
-    #[serde(default)]
     serves: bool,
-    #[serde(default)]
     yielded: bool,
     probe_token: Option<String>,
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct HistoryText {
     lineage: Option<LineagePage>,
     forks: Vec<ForkPage>,
@@ -97,7 +93,7 @@ impl TryFrom<ServerStateText> for ServerState {
                 sid: Sid(text.server_id),
                 identity,
                 config: Membership::parse(&text.config).map_err(|e| e.to_string())?,
-                serves: text.serves || text.leads,
+                serves: text.serves,
                 has_yielded: text.yielded,
             },
             line: ServerSpec::parse(&text.line).map_err(|e| e.to_string())?,
@@ -147,17 +143,5 @@ pub(super) mod tests {
             "leads": false, "serves": true, "yielded": true, "probeToken": "t",
         });
         serde_json::from_value(text).unwrap()
-    }
-
-    #[test]
-    fn server_state_json_of_earlier_release_parses_and_legacy_history_id_key_is_still_written() {
-        let released = r#"{"serverId":9,"line":"a:1:2","lineage":"l","config":"","leads":true}"#;
-        let Standing {
-            identity, serves, ..
-        } = serde_json::from_str::<ServerState>(released)
-            .unwrap()
-            .standing;
-        assert_eq!((identity.registry.id.as_deref(), serves), (Some("l"), true));
-        assert_eq!(serde_json::to_value(state("")).unwrap()["lineage"], "l");
     }
 }

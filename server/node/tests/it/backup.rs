@@ -379,8 +379,8 @@ fn restored_state_bootstraps_ensemble_only_after_explicit_form_request() {
         (&false.into(), &"lost".into())
     );
     let form = |more: &str| {
-        let instance_id = waiting["life"].as_str().unwrap();
-        let path = format!("/v1/form?ensembleId=orders&life={instance_id}{more}");
+        let instance_id = waiting["instanceId"].as_str().unwrap();
+        let path = format!("/v1/bootstrap?ensembleId=orders&instanceId={instance_id}{more}");
         ask(&server.admin, "POST", &path, "Accept: */*")
     };
     let refused = form("");
@@ -390,7 +390,7 @@ fn restored_state_bootstraps_ensemble_only_after_explicit_form_request() {
     );
     assert_eq!(
         body(&form("&restored=true")),
-        serde_json::json!({"bootstrapped": true, "formed": true})
+        serde_json::json!({"bootstrapped": true})
     );
     let pid = server.pid();
     let now = server.wait_serving();
@@ -402,13 +402,13 @@ fn restored_state_bootstraps_ensemble_only_after_explicit_form_request() {
         (&now["restored"], &now["history"]),
         (&Value::Null, &"whole".into())
     );
-    assert_ne!(now["life"], waiting["life"]);
+    assert_ne!(now["instanceId"], waiting["instanceId"]);
     assert_eq!(server.pid(), pid);
     assert!(!data.join("restored").exists());
     let answer = ask(
         &server.admin,
         "POST",
-        "/v1/form?ensembleId=orders&restored=true",
+        "/v1/bootstrap?ensembleId=orders&restored=true",
         "Accept: */*",
     );
     assert!(answer.contains("409"), "{answer}");

@@ -131,7 +131,7 @@ fn survivor_serves_after_forced_recovery_and_newer_server_rejoins_after_accept_l
             let answer = ask(
                 &server.admin,
                 "POST",
-                "/v1/form?ensembleId=e",
+                "/v1/bootstrap?ensembleId=e",
                 "Accept: */*",
             );
             answer.starts_with("HTTP/1.1 200 ").then_some(())

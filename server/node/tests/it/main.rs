@@ -7,6 +7,7 @@
 )]
 
 mod access;
+mod admin_parameters;
 mod apache_metrics;
 mod audit;
 mod backup;

@@ -72,9 +72,6 @@ fn data_directory_of_another_ensemble_exits_with_3_and_names_both_ids() {
     let ensemble_id = "one".to_owned();
     let expected = ExitReason::ForeignEnsemble { ensemble_id };
     assert_eq!(ExitReason::find(&text), Some(expected), "{text}");
-    let last_line = text.lines().last().unwrap();
-    // Operators up to 0.3.0 read the id from this sentence.
-    assert!(last_line.contains("belongs to ensemble one,"), "{text}");
 }
 
 #[test]

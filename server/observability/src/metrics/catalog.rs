@@ -77,8 +77,6 @@ pub(super) const CATALOG: &[MetricInfo] = &[
     metric(Counter, "zk_core_busy_seconds_total", &[], "seconds", "Time spent on requests that only one thread at a time can handle; near one second per second, more processors do not help"),
     metric(Counter, "zk_leadership_transfers_total", &[], "", "Leadership transfers from this member to another"),
     metric(Counter, "zk_leadership_transfers_failed_total", &[], "", "Leadership transfers from this member that failed"),
-    metric(Counter, "zk_hand_overs_total", &[], "", "Replaced by zk_leadership_transfers_total, which has the same value"),
-    metric(Counter, "zk_hand_overs_failed_total", &[], "", "Replaced by zk_leadership_transfers_failed_total, which has the same value"),
     metric(Counter, "zk_held_connections_total", &[], "", "Client connections that were suspended during a leader change and resumed"),
     metric(Counter, "zk_held_requests_total", &[], "", "Requests that waited on suspended connections during a leader change"),
     metric(Counter, "zk_resubmitted_requests_total", &[], "", "Requests that were sent again to the next leader"),

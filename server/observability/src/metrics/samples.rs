@@ -108,8 +108,6 @@ fn quorate_samples(m: &Metrics) -> Vec<Sample<'_>> {
         Histogram("zk_write_duration_seconds", m.update_latency.buckets()),
         Counter("zk_leadership_transfers_total", &m.transfers),
         Counter("zk_leadership_transfers_failed_total", &m.transfers_failed),
-        Counter("zk_hand_overs_total", &m.transfers),
-        Counter("zk_hand_overs_failed_total", &m.transfers_failed),
         Counter("zk_held_connections_total", &m.held_connections),
         Counter("zk_held_requests_total", &m.held_requests),
         Counter("zk_resubmitted_requests_total", &m.resubmitted_requests),

@@ -278,37 +278,6 @@ fn debug_output_of_settings_contains_no_password() {
 }
 
 #[test]
-fn legacy_alias_of_leadership_transfer_key_is_accepted_unless_values_conflict() {
-    let read = |lines: &str, flags: &str| {
-        let flags = JvmFlags::collect(|_| Some(flags.to_owned()));
-        let r = Reader::new(Path::new("zoo.cfg"), lines, &flags);
-        let enabled = leadership_transfer(&r).map_err(|e| e.to_string())?;
-        assert_eq!(r.check_unread_keys().unwrap(), [""; 0]);
-        Ok::<_, String>(enabled)
-    };
-    let (new, old) = ("quorate.leadershipTransfer", "quorate.handOver");
-    assert_eq!(read("", ""), Ok(true));
-    for value in [true, false] {
-        for key in [new, old] {
-            assert_eq!(read(&format!("{key}={value}"), ""), Ok(value));
-            assert_eq!(read("", &format!("-Dzookeeper.{key}={value}")), Ok(value));
-        }
-        assert_eq!(
-            read(&format!("{new}={value}\n{old}={value}"), ""),
-            Ok(value)
-        );
-        let (line, other) = (format!("{new}={value}"), format!("{old}={}", !value));
-        for result in [
-            read(&format!("{line}\n{other}"), ""),
-            read(&line, &format!("-Dzookeeper.{other}")),
-        ] {
-            let error = result.unwrap_err();
-            assert!(error.contains(&line) && error.contains(&other), "{error}");
-        }
-    }
-}
-
-#[test]
 fn only_the_quorum_ports_have_a_tls_detection_timeout() {
     let keys = "client.portUnification=true\nssl.keyStore.location=k.pem\nssl.clientAuth=none\n\
                 sslQuorum=true\nssl.quorum.keyStore.location=k.pem\nssl.quorum.trustStore.location=t.pem\n\

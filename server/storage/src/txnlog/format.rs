@@ -151,9 +151,7 @@ mod tests {
     fn encoded_log_record_is_byte_identical_to_one_written_by_apache() {
         let want = "00000000c96f0a7d000000300100000ce68a000000000000000000000000\
                     0001000001a202aaaf19fffffff600007530000000020000000051c6d66042";
-        let raw: Vec<u8> = (0..want.len() / 2)
-            .map(|i| u8::from_str_radix(&want[2 * i..2 * i + 2], 16).unwrap())
-            .collect();
+        let raw = hex::decode(want).unwrap();
         assert_eq!(raw.len(), 61);
         let body = &raw[12..60];
         let mut out = Vec::new();

@@ -147,7 +147,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
             data_dir,
             log_dir: arguments.data_log_dir,
             host: host.nodename().to_string_lossy().into_owned(),
-            process: (nonce::fresh().iter().take(8).map(|b| format!("{b:02x}"))).collect(),
+            process: hex::encode(nonce::fresh().split_at(8).0),
         },
         options: BackupOptions {
             log_every: arguments.log_every,

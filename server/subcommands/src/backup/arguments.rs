@@ -2,27 +2,19 @@
 
 use std::time::Duration;
 
+use jiff::{Span, SpanRelativeTo};
 use zk_wire::Zxid;
 
-/// Parses a duration such as 30s, 5m, 24h or 14d.
+/// Parses a positive duration such as 30s, 5m, 24h or 14d.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let unit = |unit: char| match unit {
-        's' => Some(1),
-        'm' => Some(60),
-        'h' => Some(3600),
-        'd' => Some(86_400),
-        _ => None,
-    };
-    let parsed = text.char_indices().next_back().and_then(|(at, last)| {
-        let number: u64 = text.get(..at)?.parse().ok()?;
-        number.checked_mul(unit(last)?)
-    });
-    match parsed {
-        Some(seconds) if (1..=u64::from(u32::MAX)).contains(&seconds) => {
-            Ok(Duration::from_secs(seconds))
-        }
-        _ => Err("write a number and a unit, such as 30s, 5m, 24h or 14d".into()),
-    }
+    let span = text
+        .parse::<Span>()
+        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let duration = span.ok().and_then(|signed| Duration::try_from(signed).ok());
+    let is_usable = |duration: &Duration| (1..=u64::from(u32::MAX)).contains(&duration.as_secs());
+    duration
+        .filter(is_usable)
+        .ok_or_else(|| "write a number and a unit, such as 30s, 5m, 24h or 14d".into())
 }
 
 /// Parses a hexadecimal zxid, with or without `0x`, as it appears in logs, file names and `quorate status`.
@@ -49,7 +41,7 @@ mod tests {
     fn duration_needs_positive_value_with_unit_and_zxid_must_be_numeric() {
         assert_eq!(duration("30s"), Ok(Duration::from_secs(30)));
         assert_eq!(duration("14d"), Ok(Duration::from_secs(14 * 86_400)));
-        for text in ["", "30", "s", "0s", "-1h", "1w", "99999999999d", "1é"] {
+        for text in ["", "30", "s", "0s", "-1h", "1mo", "99999999999d", "1é"] {
             assert!(duration(text).is_err(), "{text}");
         }
         assert_eq!(zxid("0x1a"), Ok(Zxid::from_u64(26)));

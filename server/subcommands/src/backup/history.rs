@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use jiff::Timestamp;
 use quorate_backup::{Change, Continuity, Operation};
+use quorate_zkcli::columns;
 
 use super::{BackupCommandError, arguments, print, read_catalog, reader};
 
@@ -83,17 +84,6 @@ fn row(change: &Change) -> [String; 6] {
 /// Formats the rows as aligned columns under a header. Returns no lines, not even the header, if there are no rows.
 fn table(rows: &[[String; 6]]) -> Vec<String> {
     let header = ["TIME", "ZXID", "PREVIOUS", "SESSION", "CHANGE", "PATH"].map(str::to_owned);
-    let all = || rows.first().map(|_| &header).into_iter().chain(rows);
-    let mut widths = [0; 5];
-    for row in all() {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = cell.len().max(*width);
-        }
-    }
-    let line = |[cells @ .., path]: &[String; 6]| {
-        let padded = cells.iter().zip(widths);
-        let padded = padded.map(|(cell, width)| format!("{cell:width$}  "));
-        padded.chain([path.clone()]).collect()
-    };
-    all().map(line).collect()
+    let header = rows.first().map(|_| &header);
+    columns::align(header.into_iter().chain(rows), &[])
 }

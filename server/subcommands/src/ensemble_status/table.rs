@@ -2,6 +2,7 @@
 
 use quorate_admin::status::{ConfigPage, LearnerPage, StatusPage};
 use quorate_admin::{History, Role};
+use quorate_zkcli::columns;
 
 const TITLES: [&str; 8] = [
     "ID", "ROLE", "LAG", "ZXID", "CLIENTS", "ZONE", "VERSION", "PAGE",
@@ -111,11 +112,8 @@ impl Ensemble {
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = self.summary();
         let rows = self.members.iter().map(|member| self.cells(member));
-        lines.extend(align(
-            &std::iter::once(TITLES.map(str::to_owned))
-                .chain(rows)
-                .collect::<Vec<_>>(),
-        ));
+        let rows = std::iter::once(TITLES.map(str::to_owned)).chain(rows);
+        lines.extend(columns::align(rows, &[]));
         let problems: Vec<String> = self.members.iter().flat_map(problems).collect();
         lines.extend((!problems.is_empty()).then(String::new));
         lines.extend(problems);
@@ -215,10 +213,7 @@ fn problems(member: &Member) -> Vec<String> {
 
 fn reported_problems(status: &StatusPage) -> Vec<String> {
     let history = &status.history;
-    let exhausted = status
-        .capacity
-        .as_ref()
-        .and_then(|capacity| capacity.exhausted.as_ref());
+    let exhausted = status.capacity.exhausted.as_ref();
     let refused = status
         .settings
         .as_ref()
@@ -239,27 +234,6 @@ fn reported_problems(status: &StatusPage) -> Vec<String> {
     ];
     let failures = status.peer_failures.iter().flatten().cloned();
     found.into_iter().flatten().chain(failures).collect()
-}
-
-/// Pads each column to its widest cell.
-fn align(rows: &[[String; 8]]) -> Vec<String> {
-    let width = |column| {
-        rows.iter()
-            .filter_map(move |row| row.get(column))
-            .map(|cell: &String| cell.chars().count())
-            .max()
-    };
-    let line = |row: &[String; 8]| {
-        let padded =
-            |(column, cell): (usize, &String)| format!("{cell:0$}  ", width(column).unwrap_or(0));
-        row.iter()
-            .enumerate()
-            .map(padded)
-            .collect::<String>()
-            .trim_end()
-            .to_owned()
-    };
-    rows.iter().map(line).collect()
 }
 
 #[cfg(test)]

@@ -254,7 +254,6 @@ fn key_store_password_file_is_accepted_with_bom_utf16_or_trailing_newline() {
         (&b"changeit"[..], true),
         (b"changeit\r\n", true),
         (b"changeit\r", true),
-        (b"changeit\0", true),
         (b"\xef\xbb\xbfchangeit\n", true),
         (&wide, true),
         (b"changed it\n", false),
@@ -265,6 +264,9 @@ fn key_store_password_file_is_accepted_with_bom_utf16_or_trailing_newline() {
         let identity = StoreContents::read(&settings).unwrap().own.identity();
         assert_eq!(identity.is_ok(), opens, "{text:?}");
     }
+    std::fs::write(password.path(), b"ge\xe4ndert").unwrap();
+    let error = StoreContents::read(&settings).err().unwrap().to_string();
+    assert!(error.contains("line 1: this is not UTF-8"), "{error}");
     std::fs::write(password.path(), vec![b'x'; 5000]).unwrap();
     let why = StoreContents::read(&settings).err().unwrap().to_string();
     assert!(why.contains("longer than 4096 bytes"), "{why}");

@@ -69,14 +69,7 @@ const NAMES: [(&str, &str); 23] = [
 ];
 
 fn from_hex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter_map(|c| c.to_digit(16)?.try_into().ok())
-        .collect();
-    digits
-        .chunks(2)
-        .map(|pair| pair.iter().fold(0, |n, digit| n << 4 | digit))
-        .collect()
+    hex::decode(text.replace(char::is_whitespace, "")).unwrap()
 }
 
 #[test]

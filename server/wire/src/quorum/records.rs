@@ -28,19 +28,15 @@ pub struct LearnerInfo {
     pub supports_heartbeats: bool,
     /// Whether the learner has Keeper's extensions enabled. Sent as a capability bit after the fields that Apache reads.
     pub supports_keeper: bool,
-    /// Whether the learner supports [`super::SessionPacket::LeaseLinkOffer`]. Sent as a capability bit.
-    pub supports_lease_link: bool,
     /// Whether the learner asks for [`super::Packet::CommitIfLogged`]. Sent as a capability bit.
     pub commits_early: bool,
     /// Whether the learner accepts [`super::SessionPacket::NoRoom`]. Sent as a capability bit.
     pub accepts_no_room: bool,
-    /// Whether the learner supports [`TransferPacket::Probe`], and answers probes. Sent as a capability bit.
-    pub supports_probes: bool,
     /// Whether the learner asks for the leader's log in place of a snapshot, and supports [`super::Packet::SegmentEnd`].
     /// Sent as a capability bit.
     pub wants_log: bool,
-    /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
-    /// [`super::Packet::Sessions`].
+    /// Identifies the learner's process. `None` for Apache servers, which support neither
+    /// [`super::Packet::Sessions`], nor [`super::Packet::History`], nor [`TransferPacket::Probe`].
     pub instance: Option<Instance>,
 }
 
@@ -52,8 +48,6 @@ pub struct Instance {
     /// The learner's `currentEpoch`; `None` if the learner has lost or discarded its data, and 0 if that loss is
     /// accepted.
     pub current_epoch: Option<Epoch>,
-    /// Whether the learner supports [`super::Packet::History`].
-    pub has_timeline: bool,
     /// The learner's lineage, if it is confirmed.
     pub lineage: Option<LineageClaim>,
 }
@@ -70,15 +64,16 @@ const SUPPORTS_HEARTBEATS: i32 = 2;
 /// Capability bit: the learner can execute Keeper's writes as a leader, and supports [`super::Packet::KeeperSupport`].
 const SUPPORTS_KEEPER: i32 = 4;
 
-/// Capability bit: the learner supports [`super::SessionPacket::LeaseLinkOffer`].
-const SUPPORTS_LEASE_LINK: i32 = 8;
+/// Two capability bits that are always set together: an [`Instance`] follows.
+const HAS_INSTANCE: i32 = 8 | 64;
 
 /// Capability bit: the learner asks for [`super::Packet::CommitIfLogged`].
 const COMMITS_EARLY: i32 = 16;
 
 /// Capability bit: the learner accepts [`super::SessionPacket::NoRoom`].
 const ACCEPTS_NO_ROOM: i32 = 32;
-const SUPPORTS_PROBES: i32 = 64;
+
+/// Capability bit: the learner asks for log segments in place of a snapshot.
 const WANTS_LOG: i32 = 128;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
@@ -96,9 +91,6 @@ pub enum TransferPacket {
     Leaves,
     /// Leader to learner: the learner may shut down, because the leader has a quorum without it.
     MayLeave,
-    /// Leader to learner: this session has reconnected to another server. Sent only to earlier Quorate releases, which
-    /// announce no [`Instance`].
-    Moved(SessionId),
     /// Leader to follower: test whether a new connection to the given server gets the given answer.
     Probe(Sid, u64),
     /// Follower to leader: a new connection to the given server has worked.
@@ -114,7 +106,6 @@ impl TransferPacket {
             Self::Follow(sid) => (Zxid::ZERO, 4, sid.0),
             Self::Leaves => (Zxid::ZERO, 5, 0),
             Self::MayLeave => (Zxid::ZERO, 6, 0),
-            Self::Moved(session) => (Zxid::ZERO, 7, session.0),
             Self::Probe(sid, answer) => (Zxid::from_u64(answer), 9, sid.0),
             Self::Reached(sid) => (Zxid::ZERO, 10, sid.0),
         };
@@ -133,10 +124,8 @@ impl TransferPacket {
             4 => Some(Self::Follow(sid)),
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
-            7 => Some(Self::Moved(SessionId(sid.0))),
             9 => Some(Self::Probe(sid, zxid.as_u64())),
             10 => Some(Self::Reached(sid)),
-            // Subtype 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,
         })
     }
@@ -158,12 +147,6 @@ pub struct ForwardedRequest {
 }
 
 impl LearnerInfo {
-    /// Whether the learner supports [`super::Packet::History`].
-    #[must_use]
-    pub fn has_timeline(&self) -> bool {
-        self.instance.is_some_and(|instance| instance.has_timeline)
-    }
-
     pub(super) fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(20);
         w.i64(self.sid.0);
@@ -173,21 +156,18 @@ impl LearnerInfo {
         let capabilities = bit_if(self.supports_transfer, SUPPORTS_TRANSFER)
             | bit_if(self.supports_heartbeats, SUPPORTS_HEARTBEATS)
             | bit_if(self.supports_keeper, SUPPORTS_KEEPER)
-            | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK)
+            | bit_if(self.instance.is_some(), HAS_INSTANCE)
             | bit_if(self.commits_early, COMMITS_EARLY)
             | bit_if(self.accepts_no_room, ACCEPTS_NO_ROOM)
-            | bit_if(self.supports_probes, SUPPORTS_PROBES)
             | bit_if(self.wants_log, WANTS_LOG);
-        if capabilities != 0 || self.instance.is_some() {
+        if capabilities != 0 {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
         }
         if let Some(instance) = self.instance {
             w.i64(instance.id.cast_signed());
             w.i32(super::epoch_to_wire(instance.current_epoch));
-            if instance.has_timeline {
-                LineageClaim::encode(instance.lineage, &mut w);
-            }
+            LineageClaim::encode(instance.lineage, &mut w);
         }
         w.into_bytes()
     }
@@ -203,15 +183,11 @@ impl LearnerInfo {
         let config_version = if r.remaining() >= 8 { r.i64()? } else { 0 };
         let is_extended = r.remaining() >= 8 && r.i32()? == CAPABILITIES_MAGIC;
         let capabilities = if is_extended { r.i32()? } else { 0 };
-        let instance = match is_extended && r.remaining() >= 12 {
+        let instance = match capabilities & HAS_INSTANCE == HAS_INSTANCE {
             true => Some(Instance {
                 id: r.i64()?.cast_unsigned(),
                 current_epoch: super::epoch_from_wire(r.i32()?),
-                has_timeline: r.remaining() > 0,
-                lineage: match r.remaining() {
-                    0 => None,
-                    _ => LineageClaim::decode(&mut r)?,
-                },
+                lineage: LineageClaim::decode(&mut r)?,
             }),
             false => None,
         };
@@ -222,10 +198,8 @@ impl LearnerInfo {
             supports_transfer: capabilities & SUPPORTS_TRANSFER != 0,
             supports_heartbeats: capabilities & SUPPORTS_HEARTBEATS != 0,
             supports_keeper: capabilities & SUPPORTS_KEEPER != 0,
-            supports_lease_link: capabilities & SUPPORTS_LEASE_LINK != 0,
             commits_early: capabilities & COMMITS_EARLY != 0,
             accepts_no_room: capabilities & ACCEPTS_NO_ROOM != 0,
-            supports_probes: capabilities & SUPPORTS_PROBES != 0,
             wants_log: capabilities & WANTS_LOG != 0,
             instance,
         })

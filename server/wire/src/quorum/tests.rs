@@ -23,10 +23,8 @@ const INFO: LearnerInfo = LearnerInfo {
     supports_transfer: false,
     supports_heartbeats: false,
     supports_keeper: true,
-    supports_lease_link: true,
     commits_early: true,
     accepts_no_room: true,
-    supports_probes: true,
     wants_log: true,
     instance: None,
 };
@@ -114,10 +112,8 @@ fn quorate_capabilities_are_appended_after_apache_learner_info_fields() {
         supports_transfer,
         supports_heartbeats: heartbeats,
         supports_keeper: false,
-        supports_lease_link: false,
         commits_early: false,
         accepts_no_room: false,
-        supports_probes: false,
         wants_log: false,
         instance: None,
     };
@@ -139,34 +135,15 @@ fn quorate_capabilities_are_appended_after_apache_learner_info_fields() {
 }
 
 #[test]
-fn learner_info_with_instance_id_round_trips_and_starts_with_encoding_of_earlier_releases() {
-    let earlier = LearnerInfo {
-        accepted_epoch: Epoch(3),
-        sid: Sid(1),
-        config_version: 7,
-        supports_transfer: true,
-        supports_heartbeats: true,
-        supports_keeper: false,
-        supports_lease_link: false,
-        commits_early: false,
-        accepts_no_room: false,
-        supports_probes: false,
-        wants_log: false,
-        instance: None,
-    };
+fn learner_info_with_an_instance_round_trips_and_sets_both_of_its_capability_bits() {
     for current_epoch in [None, Some(Epoch(2))] {
         let instance = Some(Instance {
-            has_timeline: false,
             lineage: None,
             id: u64::MAX,
             current_epoch,
         });
-        let info = LearnerInfo {
-            instance,
-            ..earlier.clone()
-        };
-        assert!(info.encode().starts_with(&earlier.encode()));
-        assert_eq!(info.encode().len(), 40);
+        let info = LearnerInfo { instance, ..INFO };
+        assert_eq!(info.encode()[27] - INFO.encode()[27], 8 | 64);
         round_trip(Packet::FollowerInfo(info), PacketSource::Learner);
     }
 }

@@ -1,7 +1,8 @@
 //! The commands `config` and `reconfig`, which read and change the ensemble's membership.
 
-use std::fs;
+use std::path::Path;
 
+use quorate_zoo_cfg::parser::read_properties;
 use zk_wire::client::request::ReconfigRequest;
 
 use super::{Context, format};
@@ -9,7 +10,6 @@ use crate::failure::{AtPath, Failure};
 use crate::options::ParsedCommand;
 use crate::stat as stat_lines;
 use zk_client::NodeData;
-use zk_wire::text_file::decode_text;
 
 /// Path of the configuration znode, used in error messages.
 const CONFIG_PATH: &str = "/zookeeper/config";
@@ -105,7 +105,7 @@ pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Re
 /// Reads the `server.N=..` lines of `file` and joins them with commas.
 fn read_members(file: &str) -> Result<String, Failure> {
     let bad = |why: String| Failure::new(format!("Error processing {file}: {why}"));
-    let text = decode_text(&fs::read(file).map_err(|e| bad(e.to_string()))?);
+    let text = read_properties(Path::new(file)).map_err(|e| bad(e.to_string()))?;
     let lines: Vec<String> = text
         .lines()
         .map(str::trim)
@@ -137,7 +137,7 @@ mod tests {
         let text = "\u{feff}server.1=a:1:2;3\r\n server.2 = b:1:2;3 \r\n";
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes(), &wide] {
-            fs::write(&file, bytes).unwrap();
+            std::fs::write(&file, bytes).unwrap();
             let read = read_members(&file.to_string_lossy()).unwrap();
             assert_eq!(read, "server.1=a:1:2;3,server.2=b:1:2;3");
         }

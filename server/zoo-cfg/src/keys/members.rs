@@ -99,8 +99,3 @@ pub(super) const MEMBERS: &[Key] = &[
     key("leaderConnectDelayDuringRetryMs", Prefixed, raised(100, 1, INT_MAX))
         .doc("ms. Longest pause between attempts to connect to the leader"),
 ];
-
-/// The former name of `quorate.leadershipTransfer`. It was released, so it remains as an undocumented alias.
-pub const HAND_OVER_KEY: &str = "quorate.handOver";
-
-pub(super) const ALIASES: &[Key] = &[key(HAND_OVER_KEY, Prefixed, Boolean(true))];

@@ -122,7 +122,7 @@ fn refusal(error: ConfigError) -> Refusal {
         ConfigError::Contradiction { reason, .. } => (None, reason),
         ConfigError::Io { .. }
         | ConfigError::BadFlag { .. }
-        | ConfigError::Jaas { .. }
+        | ConfigError::BadLine { .. }
         | ConfigError::DynamicConfig { .. }
         | ConfigError::MembersFile { .. }
         | ConfigError::PodHost { .. }

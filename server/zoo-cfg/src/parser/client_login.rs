@@ -2,7 +2,8 @@
 
 use zk_wire::Secret;
 
-use super::{ConfigError, Reader, jaas, read_text};
+use super::files::read_text;
+use super::{ConfigError, Reader, jaas};
 
 /// Returns the DIGEST-MD5 user and password, or `None` if the properties configure no login or turn it off.
 ///

@@ -1,134 +1,122 @@
-//! Evaluates the variable assignments of a shell script, such as `java.env`, without executing any command.
+//! Evaluates a shell script, such as `java.env`, without executing any command.
 //!
-//! Supports quotes, `export`, `+=`, `$NAME`, `${NAME}`, `${NAME:-default}` and `. FILE`. Other statements, and
-//! everything inside conditionals, loops and functions, are skipped and reported.
+//! `brush-parser` parses the script. Only plain top-level assignments, `export` and `.` are evaluated. Any other statement
+//! is *skipped*: it may or may not take effect, so each setting that it could affect is *in doubt* (see `skipped`). A
+//! setting in doubt is never applied.
 //!
-//! Text that is not evaluated may still hold a security setting. So the `-D` names in it are never dropped: they stay in
-//! the reported statement, or in the variable's value as options with an unknown value.
+//! A variable's value is a string in which [`UNKNOWN`] stands for a part that only a shell could compute. The settings
+//! that such a part may contain follow it as `-Dname=UNKNOWN`, so the doubt travels with the value into other variables.
 
-mod files;
+mod expansion;
+mod skipped;
+mod syntax;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::Peekable;
-use std::path::Path;
-use std::str::Chars;
+use std::path::{Path, PathBuf};
 
-/// Placeholder for a part of a value that cannot be evaluated, such as a command substitution or an unset variable.
-pub(super) const UNKNOWN: char = '\0';
+use brush_parser::ast::{CompoundListItem, SourceLocation, Word};
 
-/// Maximum length of a variable's value in bytes; longer values become `UNKNOWN`. Without a limit, each assignment
-/// could double the length.
+use self::expansion::setting_names;
+use self::skipped::Step;
+use self::syntax::{Export, Plain, Scalar};
+use super::error::ConfigError;
+use super::files::read_text_if_present;
+use crate::keys;
+
+pub(super) use self::expansion::{OPTION_FILES, UNKNOWN};
+
+/// Maximum length of a variable's value in bytes; a longer value is unknown. Without a limit, each assignment could
+/// double the length.
 const VALUE_LEN_MAX: usize = 1 << 16;
 
-/// Suffixes of the names of variables that hold JVM flags.
-const FLAG_SUFFIXES: [&str; 5] = [
-    "JVMFLAGS",
-    "JAVA_OPTS",
-    "JAVA_OPTIONS",
-    "JAVA_TOOL_OPTIONS",
-    "KAFKA_OPTS",
-];
+/// Maximum depth of scripts that source one another, which also ends a recursion.
+const SOURCE_DEPTH_MAX: usize = 16;
 
-/// The variable with the options of zkCli, which the server does not get.
-const CLIENT_FLAGS: &str = "CLIENT_JVMFLAGS";
+/// Maximum number of commands that are examined. Functions and sourced scripts can multiply those of a short script.
+const COMMANDS_MAX: usize = 20_000;
 
-/// Returns the text of a file, or `None` if it cannot be read. A `*` in the file's name selects several files.
-pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
+/// The position of a statement.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Location {
+    pub(super) path: PathBuf,
+    pub(super) line: usize,
+}
 
-type Input<'a> = Peekable<Chars<'a>>;
-
-/// A minimal shell interpreter that tracks variable assignments on top of the process environment.
+/// Tracks the variables that scripts assign on top of the process environment.
 pub(super) struct Shell<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
-    /// Reads a script. The caller fails if one exists and is unreadable.
-    read_file: ReadFile<'a>,
-    /// Reads a file that a command may use in any way, and that may well be unreadable.
-    search_file: ReadFile<'a>,
-    sourced: usize,
-    /// The words of the last `for` loop.
-    loop_words: Vec<String>,
-    /// Maps each assigned variable to the file that last assigned it and to its value.
+    /// The variable with the options of another program: zkCli's for a server, and the server's for zkCli.
+    foreign_variable: &'static str,
+    /// The name of the top-level script that is being evaluated.
+    script: &'static str,
+    location: Location,
+    /// Maps each assigned variable to the top-level script that last assigned it, and to its value.
     assigned: BTreeMap<String, (&'static str, String)>,
-}
-
-/// A simple shell command, split into expanded words.
-#[derive(Debug, Default)]
-struct Statement {
-    words: Vec<String>,
-    /// Whether the statement ends with `&&`, `||`, `|` or `&`.
-    is_chained: bool,
-}
-
-fn holds_flags(name: &str) -> bool {
-    FLAG_SUFFIXES.iter().any(|end| name.ends_with(end))
-}
-
-fn is_name_char(c: &char) -> bool {
-    c.is_ascii_alphanumeric() || *c == '_'
-}
-
-/// Parses `NAME=value` or `NAME+=value` into the name, the value and whether the assignment appends.
-fn assignment(word: &str) -> Option<(&str, &str, bool)> {
-    let (target, value) = word.split_once('=')?;
-    let name = target.strip_suffix('+').unwrap_or(target);
-    (!name.is_empty() && name.chars().all(|c| is_name_char(&c))).then_some((
-        name,
-        value,
-        name != target,
-    ))
-}
-
-/// Consumes the input through the matching `close` delimiter and returns the enclosed text. The caller has already
-/// consumed `open`.
-fn enclosed(input: &mut Input<'_>, open: char, close: char) -> String {
-    let mut depth = 1_usize;
-    let is_inside = |c: &char| {
-        depth = depth + usize::from(*c == open && open != close) - usize::from(*c == close);
-        depth > 0
-    };
-    input.take_while(is_inside).collect()
-}
-
-/// Returns the names of the system properties that occur anywhere in `text`.
-pub(super) fn property_names(text: &str) -> impl Iterator<Item = &str> {
-    let names = text.split("-D").skip(1).filter_map(|rest| {
-        // The prefix may come from a variable.
-        let rest = rest.trim_start_matches([UNKNOWN, '.']);
-        rest.split(|c: char| !is_name_char(&c) && !".-".contains(c))
-            .next()
-    });
-    names.filter(|name| !name.is_empty())
-}
-
-/// Returns the placeholder for a value that would have been made from `text`.
-fn unknown_from(text: &str) -> String {
-    let names: BTreeSet<&str> = property_names(text).collect();
-    names.into_iter().fold(UNKNOWN.into(), |value, name| {
-        format!("{value} -D{name}={UNKNOWN}")
-    })
+    exported: BTreeSet<String>,
+    /// The variables with attributes such as `readonly`, which change the effect of an assignment.
+    declared: BTreeSet<String>,
+    functions: BTreeMap<String, Vec<Step>>,
+    /// Whether the current script may have returned, so that its further statements may not run.
+    may_have_returned: bool,
+    /// Whether the shell may have exited or run code that is not in the scripts. No later assignment can then be trusted
+    /// with a security setting.
+    is_unreliable: bool,
+    /// Whether `set -e` makes the shell exit if a command fails.
+    exits_on_error: bool,
+    source_depth: usize,
+    commands: usize,
+    skipped: Vec<Location>,
+    /// The settings that are in doubt whichever variables reach the program.
+    doubts: BTreeSet<String>,
+    /// The statement that first put each setting in doubt.
+    causes: BTreeMap<String, Location>,
 }
 
 impl<'a> Shell<'a> {
     pub(super) fn new(
         environment: &'a dyn Fn(&str) -> Option<String>,
-        read_file: ReadFile<'a>,
-        search_file: ReadFile<'a>,
+        foreign_variable: &'static str,
     ) -> Self {
         Self {
             environment,
-            read_file,
-            search_file,
-            sourced: 0,
-            loop_words: Vec::new(),
+            foreign_variable,
+            script: "",
+            location: Location::default(),
             assigned: BTreeMap::new(),
+            exported: BTreeSet::new(),
+            declared: BTreeSet::new(),
+            functions: BTreeMap::new(),
+            may_have_returned: false,
+            is_unreliable: false,
+            exits_on_error: false,
+            source_depth: 0,
+            commands: 0,
+            skipped: Vec::new(),
+            doubts: BTreeSet::new(),
+            causes: BTreeMap::new(),
         }
     }
 
-    /// Returns the file that last assigned the variable `name`, and the assigned value.
+    /// Evaluates the script `name` at `path`, if it exists. Returns the locations of the skipped statements.
+    ///
+    /// # Errors
+    /// Fails if a script cannot be read or parsed, or sources a file whose path is unknown.
+    pub(super) fn run(
+        &mut self,
+        name: &'static str,
+        path: &Path,
+    ) -> Result<Vec<Location>, ConfigError> {
+        self.script = name;
+        // The parser logs each word at the debug level, and a word may contain a password.
+        let silent = tracing::Dispatch::none();
+        tracing::dispatcher::with_default(&silent, || self.run_file(path, true))?;
+        Ok(std::mem::take(&mut self.skipped))
+    }
+
+    /// Returns the top-level script that last assigned the variable `name`, and the assigned value.
     pub(super) fn assigned(&self, name: &str) -> Option<(&'static str, &str)> {
-        self.assigned
-            .get(name)
-            .map(|(file, value)| (*file, value.as_str()))
+        let (script, value) = self.assigned.get(name)?;
+        Some((script, value))
     }
 
     pub(super) fn value(&self, name: &str) -> Option<String> {
@@ -136,136 +124,212 @@ impl<'a> Shell<'a> {
         assigned.or_else(|| (self.environment)(name))
     }
 
-    /// Takes an unset variable for JVM flags as empty, because scripts append to these.
-    fn value_or_no_flags(&self, name: &str) -> Option<String> {
-        self.value(name)
-            .or_else(|| holds_flags(name).then(String::new))
+    /// Puts the security settings in the variable `name` in doubt, unless a child process inherits that variable.
+    pub(super) fn require_export(&mut self, name: &str) {
+        if !self.exported.contains(name) && (self.environment)(name).is_none() {
+            self.doubt_security_settings(&self.value(name).unwrap_or_default());
+        }
     }
 
-    /// Evaluates a script. Returns the line number and text of each skipped statement.
-    pub(super) fn run(&mut self, file: &'static str, text: &str) -> Vec<(usize, String)> {
-        self.run_nested(file, text, 0)
+    /// Returns the settings that are in doubt, each with its cause, if the program gets the options in `variables`.
+    pub(super) fn doubts<'v>(
+        &self,
+        variables: impl Iterator<Item = &'v str>,
+    ) -> BTreeMap<String, Location> {
+        let values = variables.filter_map(|name| self.assigned(name));
+        let carried = values.flat_map(|(_, value)| doubts_in(value));
+        let with_cause = |name: String| {
+            let cause = self.causes.get(&name).unwrap_or(&self.location).clone();
+            (name, cause)
+        };
+        carried.chain(self.doubts.clone()).map(with_cause).collect()
     }
 
-    /// Like [`Self::run`], inside of `outer` conditions.
-    fn run_nested(&mut self, file: &'static str, text: &str, outer: usize) -> Vec<(usize, String)> {
-        let (mut skipped, mut depth, mut follows_chain) = (Vec::new(), 0_usize, false);
-        let mut input = text.chars().peekable();
-        let lines = text.matches('\n').count() + 1;
-        while input.peek().is_some() {
-            let rest = input.clone();
-            let Statement { words, is_chained } = self.statement(&mut input);
-            if words.is_empty() {
-                continue;
-            }
-            let count = |keywords: &[&str]| {
-                words
-                    .iter()
-                    .filter(|word| keywords.contains(&word.as_str()))
-                    .count()
+    /// Returns whether the file exists. Unless it `is_certain` that a shell runs the file, all statements are skipped.
+    fn run_file(&mut self, path: &Path, is_certain: bool) -> Result<bool, ConfigError> {
+        let Some(text) = read_text_if_present(path)? else {
+            return Ok(false);
+        };
+        let outer = std::mem::replace(&mut self.may_have_returned, !is_certain);
+        for statement in syntax::parse(path, &text)? {
+            let line = statement.location().map(|span| span.start.line);
+            self.location = Location {
+                path: path.to_owned(),
+                line: line.unwrap_or(1),
             };
-            depth += count(&["if", "case", "for", "while", "until", "{"]);
-            let is_certain = outer + depth == 0 && !follows_chain;
-            depth = depth.saturating_sub(count(&["fi", "esac", "done", "}"]));
-            follows_chain = is_chained;
-            let line = || lines - rest.clone().filter(|c| *c == '\n').count();
-            if let Some(at) = words.iter().position(|word| word == "for") {
-                self.loop_words = words.iter().skip(at + 3).cloned().collect();
-            }
-            if let Some((text, is_found)) = self.sourced_text(&words) {
-                let (line, inner) = (
-                    line(),
-                    self.run_nested(file, &text, usize::from(!(is_certain && is_found))),
-                );
-                skipped.extend(inner.into_iter().map(|(_, statement)| (line, statement)));
-                continue;
-            }
-            let exported = words.first().is_some_and(|word| word == "export");
-            let is_plain = exported || words.iter().all(|word| assignment(word).is_some());
-            for (name, value, appends) in words.iter().filter_map(|word| assignment(word)) {
-                let value = match (is_certain && is_plain, appends) {
-                    (true, false) => value.to_owned(),
-                    (true, true) => self.value(name).unwrap_or_default() + value,
-                    (false, _) if name == CLIENT_FLAGS => {
-                        self.value(name).unwrap_or_default() + " " + &unknown_from(value)
-                    }
-                    // This assignment cannot be evaluated, so keep the variable's earlier JVM flags. The skipped
-                    // statement is reported below.
-                    (false, _) if holds_flags(name) => continue,
-                    (false, _) => unknown_from(&self.value(name).unwrap_or_default()),
-                };
-                let value = if value.len() > VALUE_LEN_MAX {
-                    unknown_from(&value)
-                } else {
-                    value
-                };
-                self.assigned.insert(name.to_owned(), (file, value));
-            }
-            if !(is_certain && is_plain) {
-                skipped.push((line(), self.skipped_text(&words)));
-            } else {
-                // As in `export $(cat FILE)`, an unknown word may be an assignment.
-                let unknown = words.iter().filter(|word| word.starts_with(UNKNOWN));
-                skipped.extend(unknown.map(|word| (line(), word.clone())));
-            }
+            self.run_statement(&statement)?;
         }
-        skipped
+        self.may_have_returned = outer;
+        Ok(true)
     }
 
-    /// Reads and expands one statement.
-    fn statement(&self, input: &mut Input<'_>) -> Statement {
-        let (mut statement, mut word, mut is_quoted) = (Statement::default(), String::new(), false);
-        while let Some(c) = input.next() {
-            match c {
-                '"' => is_quoted = !is_quoted,
-                '\\' => match input.next_if(|c| !is_quoted || "\n\"$`\\".contains(*c)) {
-                    Some('\n') => {}
-                    escaped => word.push(escaped.unwrap_or(c)),
-                },
-                '$' => word += &self.expansion(input),
-                '`' => word += &self.unevaluated(&enclosed(input, c, c)),
-                _ if is_quoted => word.push(c),
-                '\'' => word += &enclosed(input, c, c),
-                '#' if word.is_empty() => while input.next_if(|c| *c != '\n').is_some() {},
-                '\n' | ';' | '&' | '|' => {
-                    statement.is_chained = matches!(c, '&' | '|');
-                    break;
+    fn run_statement(&mut self, statement: &CompoundListItem) -> Result<(), ConfigError> {
+        self.count_command()?;
+        let is_certain =
+            |plain: &Plain<'_>| !self.may_have_returned && !plain.assigns_any(&self.declared);
+        match Plain::of(statement).filter(is_certain) {
+            Some(Plain::Assignments(assignments)) => {
+                for assignment in assignments {
+                    let (name, value) = self.evaluate(&assignment);
+                    self.assign(&name, value);
                 }
-                ' ' | '\t' => statement.words.push(std::mem::take(&mut word)),
-                _ => word.push(c),
+            }
+            Some(Plain::Export(arguments)) => {
+                // A shell expands all arguments before it assigns the first.
+                let values = Vec::from_iter(
+                    arguments
+                        .iter()
+                        .map(|argument| self.exported_value(argument)),
+                );
+                for (name, value) in values {
+                    if let Some(value) = value {
+                        self.assign(&name, value);
+                    }
+                    self.exported.insert(name);
+                }
+            }
+            Some(Plain::Source(path)) => self.source(Some(path), true)?,
+            None => {
+                self.skipped.push(self.location.clone());
+                self.skip(statement)?;
             }
         }
-        statement.words.push(word);
-        statement.words.retain(|word| !word.is_empty());
-        statement
+        Ok(())
     }
 
-    /// Parses and evaluates the expansion that follows a `$`. Returns a placeholder if it cannot be evaluated.
-    fn expansion(&self, input: &mut Input<'_>) -> String {
-        match input.next_if(|c| matches!(c, '(' | '{')) {
-            Some('(') => self.unevaluated(&enclosed(input, '(', ')')),
-            Some(_) => {
-                let inner = enclosed(input, '{', '}');
-                let value = match inner.split_once(":-") {
-                    Some((name, default)) => {
-                        let default = Some(default.trim_matches('"').to_owned())
-                            .filter(|text| !text.contains(['$', '`']));
-                        self.value(name)
-                            .filter(|value| !value.is_empty())
-                            .or(default)
-                    }
-                    None => self
-                        .value_or_no_flags(&inner)
-                        .filter(|_| inner.chars().all(|c| is_name_char(&c))),
-                };
-                value.unwrap_or_else(|| self.unevaluated(&inner))
+    /// Returns the variable that `assignment` changes, and its new value.
+    fn evaluate(&mut self, assignment: &Scalar<'_>) -> (String, String) {
+        let value = self.expand(assignment.value);
+        let before = self.value(assignment.name).filter(|_| assignment.appends);
+        (
+            assignment.name.to_owned(),
+            before.unwrap_or_default() + &value,
+        )
+    }
+
+    fn exported_value(&mut self, argument: &Export<'_>) -> (String, Option<String>) {
+        match argument {
+            Export::Name(name) => ((*name).to_owned(), None),
+            Export::Assignment(assignment) => {
+                let (name, value) = self.evaluate(assignment);
+                (name, Some(value))
             }
-            None => match std::iter::from_fn(|| input.next_if(is_name_char)).collect::<String>() {
-                name if name.is_empty() => "$".to_owned(),
-                name => self
-                    .value_or_no_flags(&name)
-                    .unwrap_or_else(|| UNKNOWN.into()),
-            },
+            Export::Quoted { name, word } => {
+                let expanded = self.expand(word);
+                let value = expanded.split_once('=').map(|(_, value)| value.to_owned());
+                ((*name).to_owned(), value)
+            }
         }
+    }
+
+    fn assign(&mut self, name: &str, value: String) {
+        if self.is_unreliable && name != self.foreign_variable {
+            self.doubt_security_settings(&self.value(name).unwrap_or_default());
+            self.doubt_security_settings(&value);
+        }
+        self.store(name, value);
+    }
+
+    /// Records an assignment that may or may not happen. The options that both values have still apply, except for
+    /// security settings.
+    fn assign_maybe(&mut self, name: &str, after: &str) {
+        // An assignment to a read-only variable ends its line or the shell.
+        self.is_unreliable |= self.declared.contains(name);
+        let before = self.value(name).unwrap_or_default();
+        let [old, new] =
+            [before.as_str(), after].map(|value| BTreeSet::from_iter(value.split_whitespace()));
+        let common =
+            Vec::from_iter(before.split_whitespace().filter(|word| new.contains(word))).join(" ");
+        let changed = Vec::from_iter(old.symmetric_difference(&new).copied()).join(" ");
+        let mut doubts = self.settings_in(&changed);
+        doubts.extend(self.security_settings_in(&common));
+        self.store(
+            name,
+            format!("{UNKNOWN} {common} {}", expansion::unknown_with(&doubts)),
+        );
+    }
+
+    fn store(&mut self, name: &str, mut value: String) {
+        if value.len() > VALUE_LEN_MAX {
+            value = expansion::unknown_with(&self.settings_in(&value));
+        }
+        self.record_cause(doubts_in(&value));
+        self.assigned.insert(name.to_owned(), (self.script, value));
+    }
+
+    fn doubt(&mut self, settings: BTreeSet<String>) {
+        self.record_cause(settings.iter().cloned());
+        self.doubts.extend(settings);
+    }
+
+    fn doubt_security_settings(&mut self, text: &str) {
+        self.doubt(self.security_settings_in(text));
+    }
+
+    fn security_settings_in(&self, text: &str) -> BTreeSet<String> {
+        let mut settings = self.settings_in(text);
+        settings.retain(|name| keys::is_security(name));
+        settings
+    }
+
+    fn record_cause(&mut self, settings: impl Iterator<Item = String>) {
+        for name in settings {
+            self.causes
+                .entry(name)
+                .or_insert_with(|| self.location.clone());
+        }
+    }
+
+    /// Evaluates the script that the argument of `.` names.
+    fn source(&mut self, argument: Option<&Word>, is_certain: bool) -> Result<(), ConfigError> {
+        let path = argument.map(|word| self.expand(&word.value));
+        let is_known =
+            |path: &String| path.starts_with('/') && !path.contains([UNKNOWN, '*', '?', '[']);
+        let Some(path) = path.filter(is_known) else {
+            return Err(self.error(
+                "only a shell can tell which file this statement sources, and that file may have security settings; write its \
+                 absolute path, or one that begins with $ZOOCFGDIR",
+            ));
+        };
+        if self.source_depth == SOURCE_DEPTH_MAX {
+            return Err(
+                self.error("the scripts source one another in a circle; remove this statement")
+            );
+        }
+        let caller = self.location.clone();
+        self.source_depth += 1;
+        let exists = self.run_file(Path::new(&path), is_certain)?;
+        self.source_depth -= 1;
+        if is_certain && !exists {
+            self.is_unreliable |= self.exits_on_error;
+            self.skipped.push(caller.clone());
+        }
+        self.location = caller;
+        Ok(())
+    }
+
+    fn count_command(&mut self) -> Result<(), ConfigError> {
+        self.commands += 1;
+        match self.commands <= COMMANDS_MAX {
+            true => Ok(()),
+            false => Err(self.error(&format!(
+                "the scripts have more than {COMMANDS_MAX} commands; keep only the assignments that the server needs"
+            ))),
+        }
+    }
+
+    fn error(&self, reason: &str) -> ConfigError {
+        ConfigError::line(&self.location.path, self.location.line, reason)
     }
 }
+
+/// Returns the settings in those words of `value` that are not fully known.
+fn doubts_in(value: &str) -> impl Iterator<Item = String> {
+    let words = super::java_words::words(value).into_iter();
+    words
+        .filter(|word| word.contains(UNKNOWN))
+        .flat_map(setting_names)
+}
+
+#[cfg(test)]
+mod tests;

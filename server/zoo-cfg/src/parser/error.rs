@@ -43,10 +43,10 @@ pub enum ConfigError {
         /// The problem and how to fix it.
         reason: String,
     },
-    /// The JAAS file is invalid.
+    /// A line of a JAAS file or a script is invalid, or a line of any file has invalid bytes.
     #[error("{}:{line}: {reason}", path.display())]
-    Jaas {
-        /// The path of the JAAS file.
+    BadLine {
+        /// The path of the file.
         path: PathBuf,
         /// The 1-based line number.
         line: usize,
@@ -118,6 +118,14 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
+    pub(super) fn line(path: &Path, line: usize, reason: impl std::fmt::Display) -> Self {
+        Self::BadLine {
+            path: path.to_owned(),
+            line,
+            reason: reason.to_string(),
+        }
+    }
+
     /// Returns a function that wraps the I/O error of the operation `op` on `path`.
     pub fn io(path: &Path, op: &'static str) -> impl FnOnce(std::io::Error) -> Self {
         let path = path.to_owned();
@@ -133,7 +141,7 @@ impl ConfigError {
             Self::Io { .. }
             | Self::BadValue { .. }
             | Self::BadFlag { .. }
-            | Self::Jaas { .. }
+            | Self::BadLine { .. }
             | Self::MissingKey { .. }
             | Self::Contradiction { .. }
             | Self::MembersFile { .. }

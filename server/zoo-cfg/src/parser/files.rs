@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use zk_wire::text_file::decode_text;
+use zk_wire::properties;
+use zk_wire::text_file::{check_text, decode_text};
 
 use super::error::ConfigError;
 
@@ -21,11 +22,8 @@ pub fn read_at_most(path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
     Ok(raw)
 }
 
-/// Reads a configuration file and decodes it to text.
-///
-/// # Errors
-/// Fails if the file cannot be read or is too large.
-pub fn read_text(path: &Path) -> Result<String, ConfigError> {
+/// Reads a configuration file and decodes it to text. The caller checks the values that it parses from that text.
+pub(super) fn read_text(path: &Path) -> Result<String, ConfigError> {
     let raw = read_at_most(path, TEXT_LEN_MAX + 1).map_err(ConfigError::io(path, "read"))?;
     if raw.len() as u64 > TEXT_LEN_MAX {
         let why = format!("it has more than {TEXT_LEN_MAX} bytes; check the path");
@@ -34,29 +32,23 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     Ok(decode_text(&raw))
 }
 
-/// Maximum number of files that one pattern selects.
-const MATCHES_MAX: usize = 64;
+/// Like [`read_text`], but returns `None` if `path` is known not to be a regular file.
+pub(super) fn read_text_if_present(path: &Path) -> Result<Option<String>, ConfigError> {
+    let is_missing = path.try_exists().is_ok_and(|_| !path.is_file());
+    (!is_missing).then(|| read_text(path)).transpose()
+}
 
-/// Returns the files that `path` selects if its name has a `*`, in order. Otherwise returns `path`.
-pub(super) fn matching_files(path: &Path) -> Vec<PathBuf> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let Some(((start, _), (_, end))) = name.split_once('*').zip(name.rsplit_once('*')) else {
-        return vec![path.to_owned()];
-    };
-    let entries = path
-        .parent()
-        .and_then(|directory| fs::read_dir(directory).ok());
-    let matches = entries.into_iter().flatten().flatten().filter(|entry| {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        name.strip_prefix(start)
-            .is_some_and(|rest| rest.ends_with(end))
-    });
-    let mut paths: Vec<PathBuf> = matches
-        .map(|entry| entry.path())
-        .take(MATCHES_MAX)
-        .collect();
-    paths.sort();
-    paths
+/// Reads the text of a properties file, such as `zoo.cfg`.
+///
+/// # Errors
+/// Fails if the file cannot be read, is too large, or has invalid bytes outside of its comments.
+pub fn read_properties(path: &Path) -> Result<String, ConfigError> {
+    let text = read_text(path)?;
+    for property in properties::parse(&text) {
+        let checked = check_text(&property.key).and(check_text(&property.value));
+        checked.map_err(|error| ConfigError::line(path, property.line, error))?;
+    }
+    Ok(text)
 }
 
 /// The file system to which the paths in a configuration refer.

@@ -3,14 +3,16 @@
 //! Mirrors `zkServer.sh`, `zkCli.sh` and `zkEnv.sh` of Apache ZooKeeper 3.9, Debian's init script, and Kafka's
 //! `kafka-run-class.sh`. On the Java command line, the last definition of a property wins.
 
-use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::env_file::{ReadFile, Shell, UNKNOWN, property_names};
+use zk_wire::text_file::check_text;
+
+use super::env_file::{Location, OPTION_FILES, Shell, UNKNOWN};
 use super::error::ConfigError;
-use super::files::{matching_files, read_text};
+use super::files::read_text_if_present;
 use super::java_words::{option_file_words, unquoted, words};
-use crate::keys::unprefixed;
+use crate::keys::{self, Support, is_security, unprefixed};
 
 /// The scripts that the start scripts of Debian and Apache source, in order, relative to the directory of `zoo.cfg`.
 const FILES: [&str; 4] = [
@@ -42,20 +44,6 @@ const JAVA_ONLY: [&str; 11] = [
     "-Djdk.tls.",
 ];
 
-/// Prefixes of security-related keys. Startup fails if the `-D` value of such a key cannot be evaluated and the key is
-/// not set elsewhere.
-const SECURITY_KEY_PREFIXES: [&str; 9] = [
-    "admin.",
-    "authProvider.",
-    "enforce.auth.",
-    "ensembleAuthName",
-    "java.security.auth.",
-    "quorum.auth.",
-    "secureClientPort",
-    "sessionRequireClientSASLAuth",
-    "ssl",
-];
-
 /// The variables that hold a server's JVM flags, in groups of increasing precedence.
 const SERVER_VARIABLES: [&[&str]; 4] = [
     BEFORE_COMMAND_LINE,
@@ -85,9 +73,6 @@ const BEFORE_COMMAND_LINE: &[&str] = &["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
 /// The variable that the JVM itself reads, and that overrides its command line.
 const AFTER_COMMAND_LINE: &[&str] = &["_JAVA_OPTIONS"];
 
-/// Prefixes of the JVM options that name a file with more options.
-const OPTION_FILES: [&str; 2] = ["@", "-XX:VMOptionsFile="];
-
 /// A Java system property, defined as `-Dname=value`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SystemProperty {
@@ -106,13 +91,16 @@ impl std::fmt::Debug for SystemProperty {
     }
 }
 
+/// Reads the options in a file; `None` if the file is missing or must not be read.
+type ReadOptions<'a> = &'a mut dyn FnMut(&Path) -> Option<Vec<String>>;
+
 /// The JVM options that Apache's start scripts would pass to the server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JvmFlags {
     /// The `-D` properties in command-line order. Later definitions override earlier ones.
     pub(super) definitions: Vec<SystemProperty>,
-    /// The source file and name of each `-D` property that only a real shell could evaluate.
-    unevaluated: Vec<(&'static str, String)>,
+    /// The keys whose `-D` property only a shell could determine, each with the statement that causes the doubt.
+    doubts: BTreeMap<String, Location>,
     warnings: Vec<String>,
 }
 
@@ -121,39 +109,54 @@ impl JvmFlags {
     /// environment. The environment takes precedence.
     ///
     /// # Errors
-    /// Fails if one of the scripts exists but cannot be read.
+    /// Fails if one of the scripts exists but cannot be read or parsed.
     pub fn load(config: &Path) -> Result<Self, ConfigError> {
         let config = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
-        Self::load_from(config.parent(), &SERVER_VARIABLES)
+        Self::of_server(config.parent().unwrap_or(&config), |name| {
+            std::env::var(name).ok()
+        })
+    }
+
+    pub(super) fn of_server(
+        directory: &Path,
+        look_up: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, ConfigError> {
+        Self::load_from(
+            Some(directory),
+            (&SERVER_VARIABLES, "CLIENT_JVMFLAGS"),
+            look_up,
+        )
     }
 
     /// Collects the JVM flags of `zkCli.sh` from the scripts in the directory `ZOOCFGDIR`, and from the environment.
     ///
     /// # Errors
-    /// Fails if one of the scripts exists but cannot be read.
+    /// Fails if one of the scripts exists but cannot be read or parsed.
     pub fn load_for_client() -> Result<Self, ConfigError> {
         let directory = std::env::var_os("ZOOCFGDIR");
-        Self::load_from(directory.as_deref().map(Path::new), &CLIENT_VARIABLES)
+        let variables = (&CLIENT_VARIABLES[..], "SERVER_JVMFLAGS");
+        Self::load_from(directory.as_deref().map(Path::new), variables, |name| {
+            std::env::var(name).ok()
+        })
     }
 
     /// Like [`Self::load_for_client`], without reading any file.
     #[must_use]
     pub fn from_client_variables() -> Self {
-        Self::with_files(
-            &[],
+        Self::of_variables(
             &CLIENT_VARIABLES,
-            |name| std::env::var(name).ok(),
-            &|_| None,
+            &|name| std::env::var(name).ok(),
+            &mut |_| None,
         )
     }
 
     /// Collects the flags of a running JVM from its `options`, and from the variables that `look_up` provides.
     #[must_use]
     pub fn of_process(options: &[&str], look_up: impl Fn(&str) -> Option<String>) -> Self {
-        let read_file = |path: &Path| read_text(path).ok();
-        let mut flags = Self::with_files(&[], &[BEFORE_COMMAND_LINE], &look_up, &read_file);
-        flags.add_words("its command line", options, &read_file);
-        let last = Self::with_files(&[], &[AFTER_COMMAND_LINE], &look_up, &read_file);
+        let read = &mut |path: &Path| read_option_file(path).ok()?;
+        let mut flags = Self::of_variables(&[BEFORE_COMMAND_LINE], &look_up, read);
+        flags.add_words("its command line", options, read);
+        let last = Self::of_variables(&[AFTER_COMMAND_LINE], &look_up, read);
         flags.definitions.extend(last.definitions);
         flags
     }
@@ -169,18 +172,17 @@ impl JvmFlags {
             }));
     }
 
+    /// Evaluates the scripts in `directory`, and collects the flags in `variables`. `foreign` is the variable with the flags
+    /// of the other program that sources these scripts.
     fn load_from(
         directory: Option<&Path>,
-        variables: &[&[&'static str]],
+        (variables, foreign): (&[&[&'static str]], &'static str),
+        environment: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, ConfigError> {
-        // A script that exists and cannot be read may have security settings.
-        let failure = RefCell::new(None);
-        let read_one = |path: &Path| {
-            let is_missing = path.try_exists().is_ok_and(|_| !path.is_file());
-            let read = (!is_missing).then(|| read_text(path))?;
-            read.map_err(|error| failure.replace(Some(error))).ok()
+        let look_up = |name: &str| match name {
+            "ZOOCFGDIR" => Some(directory?.to_string_lossy().into_owned()),
+            _ => environment(name),
         };
-        let read_file = |path: &Path| read_matching(path, read_one);
         let real = |path: &Path| path.canonicalize().ok();
         let is_debian = directory
             .and_then(real)
@@ -188,28 +190,41 @@ impl JvmFlags {
         let names = FILES
             .into_iter()
             .filter(|name| is_debian || *name != DEBIAN_DEFAULTS);
-        let files: Vec<_> = names
-            .filter_map(|name| Some((name, read_file(&directory?.join(name))?)))
-            .collect();
-        let look_up = |name: &str| match name {
-            "ZOOCFGDIR" => Some(directory?.to_string_lossy().into_owned()),
-            _ => std::env::var(name).ok(),
+        let (mut flags, mut shell) = (Self::default(), Shell::new(&look_up, foreign));
+        for (name, path) in names.filter_map(|name| Some((name, directory?.join(name)))) {
+            let skipped = shell.run(name, &path)?;
+            if let Some(Location { path, line }) = skipped.first() {
+                let (count, path) = (skipped.len(), path.display());
+                flags.warnings.push(format!(
+                    "{name}: {count} statements need a shell and are ignored, the first in line {line} of {path}"
+                ));
+            }
+        }
+        // Java itself reads these variables, from its environment.
+        for name in BEFORE_COMMAND_LINE.iter().chain(AFTER_COMMAND_LINE) {
+            shell.require_export(name);
+        }
+        flags.doubts = shell.doubts(variables.concat().into_iter());
+        // A file of options that exists and cannot be read may have security settings.
+        let mut failure = None;
+        let read = &mut |path: &Path| {
+            read_option_file(path)
+                .map_err(|error| failure = Some(error))
+                .ok()?
         };
-        let flags = Self::with_files(&files, variables, look_up, &read_file);
-        failure.into_inner().map_or(Ok(flags), Err)
+        flags.add_variables(&shell, variables, &look_up, read);
+        failure.map_or(Ok(flags), Err)
     }
 
     /// Collects the JVM flags from the environment variables that `look_up` provides, without reading any script.
     #[must_use]
     pub fn collect(look_up: impl Fn(&str) -> Option<String>) -> Self {
-        Self::with_files(&[], &SERVER_VARIABLES, look_up, &|_| None)
+        Self::of_variables(&SERVER_VARIABLES, &look_up, &mut |_| None)
     }
 
     /// Whether a script may define the key `name` in a way that only a shell could evaluate.
     pub(super) fn is_unevaluated(&self, name: &str) -> bool {
-        self.unevaluated
-            .iter()
-            .any(|(_, found)| unprefixed(found) == name)
+        self.doubts.contains_key(name)
     }
 
     /// Returns the value of the last definition of the property `name`.
@@ -218,70 +233,56 @@ impl JvmFlags {
         found.map(|flag| flag.value.as_str())
     }
 
-    fn with_files(
-        files: &[(&'static str, String)],
+    fn of_variables(
         variables: &[&[&'static str]],
-        look_up: impl Fn(&str) -> Option<String>,
-        read_file: ReadFile<'_>,
+        look_up: &dyn Fn(&str) -> Option<String>,
+        read: ReadOptions<'_>,
     ) -> Self {
         let mut flags = Self::default();
-        let search_file = |path: &Path| {
-            read_matching(path, |path| path.is_file().then(|| read_text(path).ok())?)
-        };
-        let mut shell = Shell::new(&look_up, read_file, &search_file);
-        for (file, text) in files {
-            let skipped = shell.run(file, text);
-            for (_, statement) in &skipped {
-                let paths = OPTION_FILES
-                    .iter()
-                    .flat_map(|start| statement.split(start).skip(1));
-                let paths = paths.filter_map(|rest| rest.split_whitespace().next());
-                let options = paths.filter_map(|path| read_file(Path::new(path)));
-                let text = options.fold(statement.clone(), |all, options| all + " " + &options);
-                flags.unevaluated.extend(
-                    property_names(&text)
-                        .filter(|name| name.contains('.') || is_security_key(name))
-                        .map(|name| (*file, name.to_owned())),
-                );
-            }
-            if let Some((first, _)) = skipped.first() {
-                flags.warnings.push(format!(
-                    "{file}: {} statements need a shell and are ignored, the first in line {first}",
-                    skipped.len()
-                ));
-            }
-        }
+        flags.add_variables(&Shell::new(look_up, ""), variables, look_up, read);
+        flags
+    }
+
+    fn add_variables(
+        &mut self,
+        shell: &Shell<'_>,
+        variables: &[&[&'static str]],
+        look_up: &dyn Fn(&str) -> Option<String>,
+        read: ReadOptions<'_>,
+    ) {
         if shell
             .value(NO_AUTOCREATE)
             .is_some_and(|value| !value.is_empty())
         {
-            flags.add(
+            self.add_words(
                 NO_AUTOCREATE,
-                "-Dzookeeper.datadir.autocreate=false",
-                read_file,
+                &["-Dzookeeper.datadir.autocreate=false"],
+                read,
             );
         }
         for group in variables {
-            for (file, text) in group.iter().filter_map(|name| shell.assigned(name)) {
-                flags.add(file, text, read_file);
+            for (script, text) in group.iter().filter_map(|name| shell.assigned(name)) {
+                self.add_words(script, &words(text), read);
             }
             for variable in *group {
-                flags.add(variable, &look_up(variable).unwrap_or_default(), read_file);
+                self.add_words(
+                    variable,
+                    &words(&look_up(variable).unwrap_or_default()),
+                    read,
+                );
             }
         }
+        let is_in_doubt = |flag: &SystemProperty| {
+            FILES.contains(&flag.variable) && self.doubts.contains_key(unprefixed(&flag.name))
+        };
+        self.definitions.retain(|flag| !is_in_doubt(flag));
         if shell.value("JMXPORT").is_some() {
-            flags
-                .warnings
+            self.warnings
                 .push("JMXPORT: no effect without Java; use /metrics of the admin port".to_owned());
         }
-        flags
     }
 
-    fn add(&mut self, variable: &'static str, text: &str, read_file: ReadFile<'_>) {
-        self.add_words(variable, &words(text), read_file);
-    }
-
-    fn add_words(&mut self, variable: &'static str, options: &[&str], read_file: ReadFile<'_>) {
+    fn add_words(&mut self, variable: &'static str, options: &[&str], read: ReadOptions<'_>) {
         let mut java_only = Vec::new();
         for word in options {
             if word.starts_with(UNKNOWN) {
@@ -292,7 +293,6 @@ impl JvmFlags {
                     self.warnings.push(warning);
                 }
             }
-            let word = word.trim_start_matches(UNKNOWN);
             if JAVA_ONLY.iter().any(|start| word.starts_with(start)) {
                 // Report only the option name, because its arguments may contain a password.
                 java_only.extend(word.split(['=', ':']).next());
@@ -300,29 +300,26 @@ impl JvmFlags {
                 .iter()
                 .find_map(|start| word.strip_prefix(start))
             {
-                let Some(text) = read_file(Path::new(path)) else {
+                let Some(options) = read(Path::new(path)) else {
                     self.warnings.push(format!(
                         "{variable}: {word}: cannot read this file; move its -D options to JVMFLAGS or zoo.cfg"
                     ));
                     continue;
                 };
-                let options = option_file_words(&text);
                 self.add_words(
                     variable,
                     &options.iter().map(String::as_str).collect::<Vec<_>>(),
-                    &|_| None,
+                    &mut |_| None,
                 );
-            } else if let Some(definition) = word.strip_prefix("-D") {
+            } else if let Some(definition) =
+                word.strip_prefix("-D").filter(|_| !word.contains(UNKNOWN))
+            {
                 let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
-                let (name, value) = (name.replace(UNKNOWN, ""), unquoted(value).to_owned());
-                match word.contains(UNKNOWN) {
-                    true => self.unevaluated.push((variable, name)),
-                    false => self.definitions.push(SystemProperty {
-                        variable,
-                        name,
-                        value,
-                    }),
-                }
+                self.definitions.push(SystemProperty {
+                    variable,
+                    name: name.to_owned(),
+                    value: unquoted(value).to_owned(),
+                });
             }
         }
         if !java_only.is_empty() {
@@ -331,46 +328,47 @@ impl JvmFlags {
         }
     }
 
-    /// Returns warnings about JVM options that are ignored. `config` is the path of `zoo.cfg`.
+    /// Returns warnings about JVM options that are ignored. `is_in_config` tells whether `zoo.cfg` has a key.
     ///
     /// # Errors
-    /// Fails if a security-related property could not be evaluated and `is_set` finds no other value for its key.
+    /// Fails if only a shell could determine a security setting, and `zoo.cfg` does not decide it.
     pub fn check_ignored(
         &self,
-        config: &Path,
-        is_set: impl Fn(&str) -> bool,
+        is_in_config: impl Fn(&str) -> bool,
     ) -> Result<Vec<String>, ConfigError> {
         let mut warnings = self.warnings.clone();
-        for (file, name) in &self.unevaluated {
-            let key = unprefixed(name.trim_start_matches('.'));
-            if is_set(key) {
-                continue;
-            }
+        for (key, Location { path, line }) in
+            self.doubts.iter().filter(|(key, _)| !is_in_config(key))
+        {
             let why = format!(
-                "-D{name} depends on a command, a condition or an unknown variable; set {key} in zoo.cfg, or remove the option if the server does not use it"
+                "only a shell can tell the value of {key}, because of a command, a condition or an unknown variable in or before \
+                 this statement; set {key} in zoo.cfg, or write {key}= there to use the default"
             );
-            if is_security_key(key) {
-                let path = config.with_file_name(file);
-                return Err(ConfigError::Contradiction { path, reason: why });
+            if is_security(key) {
+                return Err(ConfigError::line(path, *line, why));
             }
-            warnings.push(format!("{file}: ignored: {why}"));
+            let is_defined = self
+                .definitions
+                .iter()
+                .any(|flag| unprefixed(&flag.name) == key);
+            if !is_defined && keys::find(key).is_some_and(|key| key.support == Support::Supported) {
+                warnings.push(format!("{}:{line}: ignored: {why}", path.display()));
+            }
         }
         Ok(warnings)
     }
 }
 
-/// Joins the texts of the files that `pattern` selects.
-fn read_matching(pattern: &Path, read: impl Fn(&Path) -> Option<String>) -> Option<String> {
-    let texts = matching_files(pattern)
-        .into_iter()
-        .filter_map(|path| read(&path));
-    texts.reduce(|all, text| all + "\n" + &text)
-}
-
-fn is_security_key(key: &str) -> bool {
-    SECURITY_KEY_PREFIXES
-        .iter()
-        .any(|prefix| key.starts_with(prefix))
+/// Reads the options in the file at `path`, if it exists.
+fn read_option_file(path: &Path) -> Result<Option<Vec<String>>, ConfigError> {
+    let Some(text) = read_text_if_present(path)? else {
+        return Ok(None);
+    };
+    for (number, line) in (1..).zip(text.lines()) {
+        let checked = check_text(&option_file_words(line).concat());
+        checked.map_err(|error| ConfigError::line(path, number, error))?;
+    }
+    Ok(Some(option_file_words(&text)))
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Secret;
+use zk_wire::text_file::check_text;
 
 use super::auth::JAAS_KEY;
 use super::error::ConfigError;
@@ -49,11 +50,7 @@ pub struct JaasError {
 impl JaasError {
     /// Converts this error into a `ConfigError` for the JAAS file at `path`.
     pub fn into_config_error(self, path: &Path) -> ConfigError {
-        ConfigError::Jaas {
-            path: path.to_owned(),
-            line: self.line,
-            reason: self.reason,
-        }
+        ConfigError::line(path, self.line, self.reason)
     }
 }
 
@@ -327,6 +324,13 @@ impl<'a> Tokens<'a> {
     }
 
     fn next(&mut self) -> Result<Option<String>, JaasError> {
+        let token = self.next_unchecked()?;
+        check_text(token.as_deref().unwrap_or_default())
+            .map_err(|error| self.error(error.to_string()))?;
+        Ok(token)
+    }
+
+    fn next_unchecked(&mut self) -> Result<Option<String>, JaasError> {
         self.skip_blank()?;
         match self.rest.chars().next() {
             None => Ok(None),

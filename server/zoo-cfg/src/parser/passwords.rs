@@ -1,7 +1,7 @@
 //! The formats of files that hold one password, such as the keys of a mounted Kubernetes Secret.
 
 use thiserror::Error;
-use zk_wire::text_file::decode_text;
+use zk_wire::text_file::{NotUtf8, check_text, decode_text};
 
 /// Maximum number of entries in the users directory. Kept low because all files are re-read every second.
 pub const USERS_MAX: usize = 1000;
@@ -21,6 +21,9 @@ pub enum PasswordError {
     /// The password contains a line break.
     #[error("has several lines; write only the password")]
     SeveralLines,
+    /// The password is in another encoding.
+    #[error("has an invalid password in line 1: {0}")]
+    Encoding(#[from] NotUtf8),
 }
 
 /// A malformed site secret.
@@ -47,7 +50,9 @@ pub fn parse_password(raw: &[u8]) -> Result<String, PasswordError> {
     if raw.len() as u64 > FILE_LEN_MAX {
         return Err(PasswordError::NotASmallFile);
     }
-    match decode_text(raw).trim_end_matches('\n') {
+    let text = decode_text(raw);
+    check_text(&text)?;
+    match text.trim_end_matches('\n') {
         "" => Err(PasswordError::Empty),
         text if text.contains('\n') => Err(PasswordError::SeveralLines),
         text => Ok(text.to_owned()),

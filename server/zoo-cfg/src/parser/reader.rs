@@ -125,7 +125,7 @@ impl Reader {
     }
 
     /// Finds the file that a setting names. A relative path starts at the working directory, as in Java. If no file is
-    /// there, it starts at the directory of the configuration file, as in earlier releases.
+    /// there, it starts at the directory of the configuration file.
     ///
     /// # Errors
     /// Fails if the path is relative and neither file exists. The text names both.

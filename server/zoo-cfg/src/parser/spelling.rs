@@ -96,23 +96,14 @@ pub(super) fn closest(name: &str) -> Option<&'static str> {
     let edits_max = if name.len() < 8 { 1 } else { 2 };
     let candidates = all().filter(|key| key.name.len().abs_diff(name.len()) <= edits_max);
     let (edits, known) = candidates
-        .map(|key| (edit_distance(name, key.name), key.name))
+        .map(|key| {
+            (
+                strsim::levenshtein(&name.to_ascii_lowercase(), &key.name.to_ascii_lowercase()),
+                key.name,
+            )
+        })
         .min()?;
     (edits <= edits_max).then_some(known)
-}
-
-/// Returns the Levenshtein distance in bytes, ignoring ASCII case.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (1..=b.len()).collect();
-    for (done, x) in a.bytes().enumerate() {
-        let (mut diagonal, mut left) = (done, done + 1);
-        for (above, y) in row.iter_mut().zip(b.bytes()) {
-            let replaced = diagonal + usize::from(!x.eq_ignore_ascii_case(&y));
-            left = replaced.min(left + 1).min(*above + 1);
-            diagonal = std::mem::replace(above, left);
-        }
-    }
-    row.last().copied().unwrap_or(a.len())
 }
 
 #[cfg(test)]

@@ -2,16 +2,12 @@
 //!
 //! One ensemble has the chart's default image, TLS, two tenants and a backup. A second ensemble sets `spec.image`. No session,
 //! lock or acknowledged write may be lost, and every server must serve clients after each step.
-//!
-//! The current operator removes the client addresses from the member lines. The released operator has no other source of the
-//! client port, so the check restarts all servers after the rollback.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use quorate_testkit::peers::{Client, wait_for};
-use quorate_testkit::released;
 use rustls::ClientConfig;
 use serde_json::{Value, json};
 
@@ -51,7 +47,7 @@ struct Ensembles<'a> {
 }
 
 pub(in crate::checks) fn documented_steps_work(context: &CheckContext<'_>) -> Result<String> {
-    with_release(context, &released::latest()?, |versions| {
+    with_release(context, |versions| {
         context.in_namespace("rollback", |full| {
             let pinned = full.named("pinned");
             Ensembles::create(full, &pinned, &versions.old.server)?.run(versions)
@@ -111,21 +107,10 @@ impl<'a> Ensembles<'a> {
         self.wait_reconciled("1h")?;
         self.pinned.zke.patch(&json!({ "image": new.server }))?;
         self.check("the upgrade", &new.server)?;
-        // Unless the upgrade removes the client addresses, the first step of the rollback has nothing to restore.
-        for each in [self.full, self.pinned] {
-            wait_for("member lines without addresses", READY_LIMIT, || {
-                check_client_addresses(each, false)
-            })?;
-        }
 
         install::upgrade_images(kubectl, &new.operator, &old.server)?;
         self.wait_reconciled("2h")?;
         self.pinned.zke.patch(&json!({ "image": old.server }))?;
-        self.wait_rolled_out(&old.server)?;
-        // The documented steps wait for nothing but `Ready`, so the addresses must be back without a further wait.
-        for each in [self.full, self.pinned] {
-            check_client_addresses(each, true)?;
-        }
         self.check("the released servers", &old.server)?;
 
         install::roll_back(kubectl, revision)?;
@@ -206,24 +191,6 @@ fn voters(context: &CheckContext<'_>) -> Result<Vec<Value>> {
     let mut pods = context.zke.pods()?;
     pods.retain(|pod| role(pod) == Some("voter"));
     Ok(pods)
-}
-
-/// Checks that all member lines in `/zookeeper/config` have a client address if `are_listed`, and that none has one otherwise.
-fn check_client_addresses(context: &CheckContext<'_>, are_listed: bool) -> Result<()> {
-    let mut client = connect::client(context.service()?)?;
-    client.sync()?;
-    let (data, _) = client.get("/zookeeper/config", false)?;
-    client.close()?;
-    let data = data.unwrap_or_default();
-    let config = String::from_utf8_lossy(&data);
-    let mut lines = config.lines().filter(|line| line.starts_with("server."));
-    ensure!(
-        config.contains("server.") && lines.all(|line| line.contains(';') == are_listed),
-        "the member lines of {} should {} client addresses: {config}",
-        context.zke.name,
-        if are_listed { "have" } else { "lack" }
-    );
-    Ok(())
 }
 
 /// Waits until the backup has all writes so far, and is reported as healthy.

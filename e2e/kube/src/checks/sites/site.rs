@@ -169,10 +169,10 @@ impl<'a> Site<'a> {
         self.change(&json!({ "role": role }))
     }
 
-    /// Waits until the site reports `NotJoined`, and then starts a new ensemble in it with `kubectl quorate site found`.
+    /// Waits until the site reports `NotJoined`, and then starts a new ensemble in it with `kubectl quorate site bootstrap`.
     pub(super) fn found(&self) -> Result<()> {
         self.wait_condition("Ready", "False", Some("NotJoined"), &[])?;
-        plugin(&self.context(), &["site", "found", ENSEMBLE, "--yes"])?;
+        plugin(&self.context(), &["site", "bootstrap", ENSEMBLE, "--yes"])?;
         self.wait_ready()
     }
 

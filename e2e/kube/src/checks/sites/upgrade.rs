@@ -42,8 +42,7 @@ struct Sites<'a> {
 }
 
 pub(in crate::checks) fn from_last_release_and_back(context: &CheckContext<'_>) -> Result<String> {
-    let release = quorate_testkit::released::latest()?;
-    with_release(context, &release, |versions| {
+    with_release(context, |versions| {
         on_host(context, || {
             let east = Site::prepare(context, "east", 1..=3, 2)?;
             let west = Site::prepare(context, "west", 9..=11, 3)?;
@@ -116,8 +115,7 @@ impl<'a> Sites<'a> {
         install::upgrade_images(kubectl, &versions.new.operator, new)?;
         self.check("the upgrade", [new, new])?;
 
-        // Roll back the servers first. The older operator needs client addresses in the `server.N` lines, which the older server
-        // restores.
+        // Roll back the servers first.
         install::upgrade_images(kubectl, &versions.new.operator, old)?;
         self.check("the old servers", [old, new])?;
         install::roll_back(kubectl, revision)?;

@@ -1,8 +1,7 @@
-//! Upgrades the operator and the servers under two tenants of a release, while their applications hold locks.
+//! Upgrades the operator and the servers under two tenants of the previous release, while their applications hold locks.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use quorate_testkit::peers::Client;
-use quorate_testkit::released::{self, Release};
 use serde_json::json;
 
 use super::tenant::{Binding, Tenant};
@@ -13,14 +12,7 @@ use crate::checks::{CheckContext, manifest};
 pub(in crate::checks) fn released_tenants_keep_working(
     context: &CheckContext<'_>,
 ) -> Result<String> {
-    upgrade_tenants_from(context, &released::latest()?)
-}
-
-pub(in crate::checks) fn upgrade_tenants_from(
-    context: &CheckContext<'_>,
-    release: &Release,
-) -> Result<String> {
-    with_release(context, release, |versions| {
+    with_release(context, |versions| {
         context.in_namespace("upgraded", |owner| upgrade(owner, versions))
     })
 }
@@ -38,15 +30,14 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         tenant.apply(json!({"root": root, "login": {"type": kind}}))?;
         tenant.client()?.create_private(&format!("{root}/data"))?;
     }
-    // Keep the old Secret to simulate an application in the middle of a password rotation. Under release 0.2.0, only
-    // the servers still know that password.
+    // Keep the old Secret to simulate an application in the middle of a password rotation.
     let previous = digest.secret()?;
     digest.patch(&json!({"login": {"passwordGeneration": 1}}))?;
     let published = [digest.secret()?, sasl.secret()?];
     let [_, of_sasl] = &published;
-    let check_logins = |nodes: u32| -> Result<()> {
+    let check_logins = || -> Result<()> {
         for (tenant, before) in [digest, sasl].iter().zip(&published) {
-            tenant.patch(&json!({"quota": {"nodes": nodes}}))?;
+            tenant.patch(&json!({"quota": {"nodes": 200}}))?;
             tenant.check_same_login(before)?;
             tenant
                 .client()?
@@ -56,13 +47,9 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
     };
     let figures = with_application(owner, &previous, || {
         with_application(owner, of_sasl, || {
-            owner.replacing("pods", || {
-                versions.install_current(owner, &json!({"crds.install": false}))
-            })?;
+            owner.replacing("pods", || versions.install_current(owner, &json!({})))?;
             owner.wait_healthy(3)?;
-            check_logins(100).context("under the released CRD")?;
-            versions.install_current(owner, &json!({}))?;
-            check_logins(200)?;
+            check_logins()?;
             digest.client_with(&previous).map(drop)
         })
         .map(drop)

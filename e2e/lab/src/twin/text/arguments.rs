@@ -1,6 +1,5 @@
 //! Parses and prints the positional and named arguments of a script line.
 
-use std::fmt::Write;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -33,11 +32,8 @@ impl Value {
             Self::List(_) => bail!("a list does not fit here"),
         };
         if let Some(digits) = bare.strip_prefix("0x") {
-            let digits = digits.replace('_', "");
-            let starts = (0..digits.len()).step_by(2);
-            let bytes = starts.map(|at| hex(digits.get(at..at + 2)?));
-            let bytes = bytes.collect::<Option<_>>();
-            return bytes.with_context(|| format!("{bare} is not pairs of hex digits"));
+            return hex::decode(digits.replace('_', ""))
+                .with_context(|| format!("{bare} is not pairs of hex digits"));
         }
         Ok(match bare.split_once('*') {
             Some((run, times)) => run.repeat(number(times)?).into_bytes(),
@@ -57,10 +53,6 @@ impl Value {
 fn number<T: FromStr>(text: &str) -> Result<T> {
     let number = text.parse().ok();
     number.with_context(|| format!("{text:?} is not a number, or too large"))
-}
-
-fn hex(pair: &str) -> Option<u8> {
-    u8::from_str_radix(pair, 16).ok()
 }
 
 /// The arguments of a line that have not been consumed yet.
@@ -173,7 +165,7 @@ fn escape<'a>(text: &'a str, bytes: &mut Vec<u8>) -> Option<&'a str> {
         return Some(behind);
     }
     let (byte, len) = match text.get(1..2)? {
-        "x" => (hex(text.get(2..4)?)?, 4),
+        "x" => (u8::from_str_radix(text.get(2..4)?, 16).ok()?, 4),
         "r" => (b'\r', 2),
         "n" => (b'\n', 2),
         "t" => (b'\t', 2),
@@ -203,12 +195,6 @@ pub(super) fn print(bytes: &[u8]) -> String {
 
 /// Formats binary data as a hexadecimal argument value.
 pub(super) fn print_hex(bytes: &[u8]) -> String {
-    let word = |word: &[u8]| {
-        word.iter().fold(String::new(), |mut digits, byte| {
-            _ = write!(digits, "{byte:02x}");
-            digits
-        })
-    };
-    let words: Vec<String> = bytes.chunks(4).map(word).collect();
+    let words: Vec<String> = bytes.chunks(4).map(hex::encode).collect();
     format!("0x{}", words.join("_"))
 }

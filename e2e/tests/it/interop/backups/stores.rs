@@ -13,7 +13,7 @@ use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Process, Settings, ports, tree, wait_for};
 use quorate_testkit::pki::Authority;
 use quorate_testkit::shell;
-use quorate_testkit::tools::conda;
+use quorate_testkit::tools::{self, conda};
 
 use super::Backup;
 use super::link::Link;
@@ -88,7 +88,7 @@ impl<'a> Minio<'a> {
             fs::write(home.join(name), text)?;
         }
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
-        let mut command = Command::new(conda::MINIO.program()?);
+        let mut command = Command::new(conda::MINIO.install()?);
         command.args(["server", "--quiet", "--address", &address.to_string()]);
         command.arg("--certs-dir").arg(home).arg(home.join("data"));
         command.env_clear().env("HOME", home);
@@ -210,7 +210,7 @@ fetch(url + "?restype=container", {method: "PUT", headers}).then(answer => proce
 
 #[test]
 fn backup_round_trips_through_azurite_blob_store() -> Result<()> {
-    let (home, node) = (tempfile::tempdir()?, conda::NODE.program()?);
+    let (home, node) = (tempfile::tempdir()?, tools::of_run("node")?);
     let installed = cache::directory()?.join(AZURITE);
     let program = installed.join("node_modules/.bin/azurite-blob");
     if !program.exists() {

@@ -49,7 +49,7 @@ fn s3_queue_consumes_each_file_once() -> Result<()> {
     let data = home.path().join("data");
     fs::create_dir_all(data.join("queue"))?;
     let address = format!("127.0.0.1:{}", ports::free()?);
-    let mut command = Command::new(conda::MINIO.program()?);
+    let mut command = Command::new(conda::MINIO.install()?);
     command.args(["server", "--quiet", "--address", &address]);
     command.arg(data).env_clear().env("HOME", home.path());
     command.envs([("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", PASSWORD)]);

@@ -1,22 +1,16 @@
-//! Tests that this version reads the tenants' records and the export files that the releases write.
+//! Tests that this version and the previous release read each other's records of tenants.
 
-use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::client::NO_AUTH;
-use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, quorate, wait_for};
-use quorate_testkit::{plain_http, released, shell};
+use quorate_testkit::{plain_http, released};
 use serde_json::{Value, json};
 use zk_wire::digest_md5::client_verifier;
 
-use crate::interop::{LIMIT, write_some};
-
-/// The first release that records a tenant's user name with its root, and that has `quorate cli export`.
-const FIRST_RELEASE: &str = "ec072e47";
+use crate::interop::LIMIT;
 
 const TENANT: &str = "shop/app";
 const PASSWORD: &str = "secret";
@@ -91,63 +85,27 @@ fn provision(admin: SocketAddr, root: &str) -> Result<String> {
 /// A tenant's second root gets a numbered user name. Only the root's record has that name, so each version must read it there.
 #[test]
 fn tenant_keeps_its_recorded_user_name_through_upgrade_and_downgrade() -> Result<()> {
-    for release in released::since(FIRST_RELEASE)? {
-        let old = release.directory.join("quorate");
-        let mut ensemble = standalone()?;
-        let (address, admin) = start_with(&mut ensemble, old.clone())?;
-        let default_user = provision(admin, "/first")?;
-        apply(admin, "/first", &json!("release"))?;
-        let user = provision(admin, "/second")?;
-        assert_ne!(user, default_user);
+    let old = released::directory()?.join("quorate");
+    let mut ensemble = standalone()?;
+    let (address, admin) = start_with(&mut ensemble, old.clone())?;
+    let default_user = provision(admin, "/first")?;
+    apply(admin, "/first", &json!("release"))?;
+    let user = provision(admin, "/second")?;
+    assert_ne!(user, default_user);
+    let mut client = Client::connect(address, LIMIT)?;
+    client.log_in("sasl", &user, PASSWORD)?;
+    client.create_private("/second/data")?;
+    client.close()?;
+
+    for binary in [quorate::binary()?, old] {
+        let (address, admin) = start_with(&mut ensemble, binary)?;
         let mut client = Client::connect(address, LIMIT)?;
+        let refusal = client.get("/second/data", false).err();
+        assert_eq!(refusal.and_then(|failure| failure.code()), Some(NO_AUTH));
         client.log_in("sasl", &user, PASSWORD)?;
-        client.create_private("/second/data")?;
+        client.set("/second/data", b"kept")?;
         client.close()?;
-
-        for binary in [quorate::binary()?, old] {
-            let (address, admin) = start_with(&mut ensemble, binary)?;
-            let mut client = Client::connect(address, LIMIT)?;
-            let refusal = client.get("/second/data", false).err();
-            assert_eq!(refusal.and_then(|failure| failure.code()), Some(NO_AUTH));
-            client.log_in("sasl", &user, PASSWORD)?;
-            client.set("/second/data", b"kept")?;
-            client.close()?;
-            assert_eq!(provision(admin, "/second")?, user, "{}", release.commit);
-        }
-    }
-    Ok(())
-}
-
-/// Runs one command of `quorate cli` with `binary`.
-fn cli(binary: &Path, address: SocketAddr, words: &[&str]) -> Result<()> {
-    let mut command = Command::new(binary);
-    command.args(["cli", "-server", &address.to_string()]);
-    shell::run(command.args(words)).map(drop)
-}
-
-#[test]
-fn export_file_of_each_release_is_imported_without_changes() -> Result<()> {
-    let current = quorate::binary()?;
-    for release in released::since(FIRST_RELEASE)? {
-        let old = release.directory.join("quorate");
-        let mut ensemble = standalone()?;
-        let (address, _) = start_with(&mut ensemble, current.clone())?;
-        write_some(address, "/source")?;
-        let mut client = Client::connect(address, LIMIT)?;
-        client.create("/source/binary", &[0, 255], PERSISTENT)?;
-        client.close()?;
-        cli(&old, address, &["create", "/source/null"])?;
-        let read_only = ["create", "/source/acl", "x", "world:anyone:r"];
-        cli(&old, address, &read_only)?;
-
-        let file = |name: &str| ensemble.directory().join(name).display().to_string();
-        let (source, copy) = (file("source.jsonl"), file("copy.jsonl"));
-        cli(&old, address, &["export", "/source", &source])?;
-        cli(&current, address, &["import", "/copy", &source])?;
-        cli(&old, address, &["export", "/copy", &copy])?;
-        let exported = fs::read_to_string(source)?;
-        assert!(exported.contains(r#""path":"/binary""#), "{exported}");
-        assert_eq!(fs::read_to_string(copy)?, exported, "{}", release.commit);
+        assert_eq!(provision(admin, "/second")?, user);
     }
     Ok(())
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use quorate_crd::normalize_key;
 use quorate_zoo_cfg::{Refusal, UnknownKey};
 
-use super::{LEGACY_RESTART_KEYS, ZONE_KEY_PREFIX, is_runtime, lines, revision, settings};
+use super::{ZONE_KEY_PREFIX, is_runtime, lines, revision, settings};
 use crate::ensemble::build::{fingerprint, tls};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -81,13 +80,9 @@ impl FileSettings {
         self.0.get("quorate.ensembleId").map(String::as_str)
     }
 
-    /// Whether the restart-only settings are those of a pod with this config fingerprint, from any operator version.
+    /// Whether the restart-only settings are those of a pod with this config fingerprint.
     pub(in crate::ensemble) fn has_fingerprint(&self, expected: &str) -> bool {
-        let legacy = |key: &str| !reloads(key) || LEGACY_RESTART_KEYS.contains(&normalize_key(key));
-        let texts = [self.lines(|key| !reloads(key)), self.lines(legacy)];
-        texts
-            .iter()
-            .any(|text| fingerprint::of_text(text) == expected)
+        fingerprint::of_text(&self.lines(|key| !reloads(key))) == expected
     }
 
     /// Takes the reloadable settings and their revision from `other`.

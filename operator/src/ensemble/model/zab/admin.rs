@@ -237,7 +237,7 @@ impl Zab {
 
     /// Handles a bootstrap request: lets an empty server vote, after loading the restored backup if it has one.
     pub(crate) fn bootstrap(&mut self, id: u8, request: BootstrapRequest) -> Result<(), String> {
-        self.check_instance(id, &request.instance.ids().collect::<String>())?;
+        self.check_instance(id, request.instance_id.as_deref().unwrap_or_default())?;
         let disk = &mut self.server(id).disk;
         if disk.epoch > 0
             || disk.has_backup != request.restored
@@ -261,7 +261,7 @@ impl Zab {
 
     /// Handles a migration request that moves a vote between an Apache server and the new server `id`.
     pub(crate) fn move_vote(&mut self, id: u8, request: VoteRequest) -> Result<(), String> {
-        self.check_instance(id, &request.instance.ids().collect::<String>())?;
+        self.check_instance(id, request.instance_id.as_deref().unwrap_or_default())?;
         let generation = i64::from(request.generation);
         let leader = self.forward(id)?;
         let server = self.server(id);

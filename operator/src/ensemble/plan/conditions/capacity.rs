@@ -45,7 +45,7 @@ impl ConditionInputs<'_> {
 
     /// Returns the resource for whose lack the leader, in any site, refuses growth.
     fn exhausted(&self) -> Option<&str> {
-        let leader = self.quorum.leader?;
+        let leader = self.quorum.leader()?;
         let report = match self.observed.voters.get(&leader) {
             Some(voter) => &voter.report,
             None => &self.observed.site.remote.get(&leader)?.report,

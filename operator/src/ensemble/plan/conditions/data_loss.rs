@@ -112,8 +112,8 @@ impl ConditionInputs<'_> {
             silent => format!(", and {} does not answer", pods(silent)),
         };
         let (needed, all) = (
-            self.quorum.members.quorum(),
-            self.quorum.members.voters.len(),
+            self.quorum.members().quorum(),
+            self.quorum.members().voters.len(),
         );
         let (name, namespace) = (&self.ensemble.name, &self.ensemble.namespace);
         let remedy = match lost.with_data.as_slice() {

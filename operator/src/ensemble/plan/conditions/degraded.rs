@@ -113,7 +113,7 @@ impl ConditionInputs<'_> {
 
     /// Reports unavailable voters that other servers have replaced.
     fn replaced(&self) -> Option<Finding> {
-        let replaced = self.unavailable.difference(&self.quorum.members.voters);
+        let replaced = self.unavailable.difference(&self.quorum.members().voters);
         let pods: Vec<String> = replaced.map(|id| self.name_of(*id)).collect();
         (!pods.is_empty()).then(|| {
             let stuck = (self.not_stopping())

@@ -43,7 +43,7 @@ pub(super) const ZONES: Domain = Domain {
 impl ConditionInputs<'_> {
     /// Checks that one voter can stop now without the loss of the quorum.
     pub(super) fn spare_voter(&self) -> Result<Finding, Finding> {
-        let members = &self.quorum.members;
+        let members = self.quorum.members();
         if let Some(finding) = self.without_votes() {
             return Ok(finding);
         }
@@ -51,7 +51,7 @@ impl ConditionInputs<'_> {
             let message = "there is only one voter: when it stops, no clients are served";
             return Err(Finding::new(Reason::SingleVoter, message));
         }
-        if self.quorum.leader.is_none() {
+        if self.quorum.leader().is_none() {
             return Err(Finding::new(
                 Reason::NoLeader,
                 "there is no leader with a quorum",
@@ -93,8 +93,8 @@ impl ConditionInputs<'_> {
             return unknown(reason, format!("the {noun} of {pods} is unknown: {why}"));
         }
         let (all, needed) = (
-            self.quorum.members.voters.len(),
-            self.quorum.members.quorum(),
+            self.quorum.members().voters.len(),
+            self.quorum.members().quorum(),
         );
         if let Some((place, inside)) = places
             .iter()
@@ -103,14 +103,14 @@ impl ConditionInputs<'_> {
             let message = self.decisive_place_message(noun, place, inside);
             return Condition::of(domain.kind, Err(Finding::new(domain.holds_quorum, message)));
         }
-        if self.quorum.leader.is_none() {
+        if self.quorum.leader().is_none() {
             return unknown(
                 Reason::NoLeader,
                 "there is no leader with a quorum".to_owned(),
             );
         }
         let unreliable = self.unreliable_voters();
-        let reliable = &self.quorum.members.voters - &unreliable;
+        let reliable = &self.quorum.members().voters - &unreliable;
         let decisive = |voters: &BTreeSet<u8>| {
             let mut places = places.iter();
             places.find(|(_, inside)| voters.difference(inside).count() < needed)
@@ -138,12 +138,12 @@ impl ConditionInputs<'_> {
     /// deleted.
     fn decisive_place_message(&self, noun: &str, place: &str, inside: &BTreeSet<u8>) -> String {
         let pods: Vec<String> = inside.iter().map(|id| self.ensemble.pod_of(*id)).collect();
-        let all = self.quorum.members.voters.len();
+        let all = self.quorum.members().voters.len();
         let message = format!(
             "{noun} {place} has {} of {all} voters: if it fails, no writes are possible",
             pods.join(", ")
         );
-        let leader = self.quorum.leader;
+        let leader = self.quorum.leader();
         let Some(moves) = inside
             .iter()
             .rev()

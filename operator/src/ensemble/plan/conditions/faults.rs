@@ -230,7 +230,7 @@ impl ConditionInputs<'_> {
                 "{remedy}, or, if the volume has never had data, correct voters.storage.storageClassName and then run {command}"
             );
         }
-        let others = self.quorum.members.voters.iter();
+        let others = self.quorum.members().voters.iter();
         if !startup::is_redundant(self.observed, self.quorum, *id)
             || startup::check_volumes_last(self.ensemble, self.observed, others).is_err()
         {

@@ -51,7 +51,7 @@ impl ConditionInputs<'_> {
         let mut ids = self.quorum.out_of_sync();
         ids.extend(self.site.and_then(|site| site.restarting));
         let is_stopping = |id: &&u8| self.observed.voters.get(id).is_some_and(|v| v.terminating);
-        ids.extend(self.quorum.members.voters.iter().filter(is_stopping));
+        ids.extend(self.quorum.members().voters.iter().filter(is_stopping));
         ids
     }
 

@@ -18,7 +18,7 @@ impl ConditionInputs<'_> {
 
     /// Returns `Ok` with the pending work, or `Err` if the ensemble has converged or cannot make progress.
     fn awaited(&self) -> Result<Finding, Finding> {
-        let site = self.site.filter(|_| self.quorum.leader.is_none());
+        let site = self.site.filter(|_| self.quorum.leader().is_none());
         let halt = (site.and_then(|site| site.standstill.clone()))
             .or_else(|| self.data_lost())
             .or_else(|| self.past_deadline());
@@ -90,7 +90,7 @@ impl ConditionInputs<'_> {
 
     /// Describes a rollout that waits. A hold on restarts takes precedence over the rollout's own `wait`.
     fn waiting_rollout(&self, servers: &str, wait: Option<&Wait>) -> Finding {
-        let may_force = self.quorum.leader.is_none()
+        let may_force = self.quorum.leader().is_none()
             && self.observed.terminating_claims.is_empty()
             && matches!(wait, Some(Wait::NewSpecRuns(_)));
         let mut why = wait_message(wait);
@@ -107,7 +107,7 @@ impl ConditionInputs<'_> {
         let observers = self.observers;
         Some(if self.serving_count() < self.members().count() {
             Finding::new(Reason::WaitingForVoters, self.unhealthy_message())
-        } else if self.quorum.leader.is_none() {
+        } else if self.quorum.leader().is_none() {
             Finding::new(Reason::WaitingForLeader, Wait::Leader)
         } else if observers.outdated > 0 && !observers.objects_pending {
             let outdated = counted(observers.outdated, "observer");

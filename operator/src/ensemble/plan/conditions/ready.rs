@@ -10,7 +10,7 @@ use crate::ensemble::plan::{Rollout, Scaling};
 
 impl ConditionInputs<'_> {
     pub(super) fn quorum_available(&self) -> Condition {
-        if let Some(leader) = self.quorum.leader {
+        if let Some(leader) = self.quorum.leader() {
             // The message omits the number of followers, which would cause a status update at every restart.
             let message = format!("{} is the leader, with a quorum", self.name_of(leader));
             return Condition::of(
@@ -35,7 +35,7 @@ impl ConditionInputs<'_> {
         if let Some(why) = self.quorum_unseen() {
             return Finding::new(Reason::MembersUnreachable, why);
         }
-        let (members, answered) = (&self.quorum.members, self.quorum.answered);
+        let (members, answered) = (self.quorum.members(), self.quorum.answered());
         let (needed, all, ready) = (members.quorum(), members.voters.len(), self.ready_count());
         if answered >= needed {
             let message =

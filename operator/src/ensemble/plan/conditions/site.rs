@@ -29,11 +29,14 @@ impl ConditionInputs<'_> {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::SITE_FAULT_TOLERANT, status, reason, message)
         };
-        if self.quorum.leader.is_none() {
+        if self.quorum.leader().is_none() {
             let message = "this site sees no leader with a quorum".to_owned();
             return condition(Unknown, Reason::NoLeader, message);
         }
-        let (voters, needed) = (&self.quorum.members.voters, self.quorum.members.quorum());
+        let (voters, needed) = (
+            &self.quorum.members().voters,
+            self.quorum.members().quorum(),
+        );
         let has = |site: &SiteSummary, id: &u8| site.servers.iter().any(|s| s.server_id == *id);
         let name = |site: &SiteSummary| match site.name.as_str() {
             EXTERNAL_SITE => "the external servers".to_owned(),
@@ -77,7 +80,7 @@ impl ConditionInputs<'_> {
     /// Explains why a site cannot tell whether there is a quorum, if that is the case.
     pub(super) fn quorum_unseen(&self) -> Option<String> {
         self.site?;
-        let (members, survey) = (&self.quorum.members, &self.observed.site);
+        let (members, survey) = (self.quorum.members(), &self.observed.site);
         if let Some(pod) = self.observed.voters.values().find(|pod| serves(pod)) {
             let why = match survey.surveyor {
                 Some(_) => join_truncated(self.absent_elsewhere().into_values().collect()),

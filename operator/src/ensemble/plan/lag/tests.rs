@@ -42,7 +42,7 @@ fn lag_is_measured_from_the_slowest_voter_that_a_commit_needs() {
     ] {
         let observed = with_ages(ages_ms);
         let quorum = Quorum::read(&valid(ages_ms.len().try_into().unwrap()), &observed);
-        assert!(quorum.synced_voters.iter().eq(in_sync), "{ages_ms:?}");
+        assert!(quorum.synced_voters().iter().eq(in_sync), "{ages_ms:?}");
         assert!(quorum.absent().is_empty());
         let leader = observed.voters[&1].report.as_ref().unwrap();
         assert_eq!(reports_all_in_sync(leader), in_sync.len() == ages_ms.len());

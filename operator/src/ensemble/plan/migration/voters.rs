@@ -230,16 +230,12 @@ impl<'a> MigrationVoters<'a> {
         let follows =
             |id: &u8| self.absence(*id).is_none() || (self.moved.contains(id) && may_take_part(id));
         let following: BTreeSet<u8> = self.ids.iter().copied().filter(follows).collect();
-        let keeps_up = |id: &u8| !self.replication.lagging.contains_key(id);
-        Quorum {
-            leader,
-            synced_voters: following.iter().copied().filter(keeps_up).collect(),
-            following,
-            replication: self.replication.clone(),
-            members: self.ensemble.initial_membership(),
-            old_voters: &self.ids - &self.moved,
-            ..Quorum::default()
-        }
+        Quorum::migrating(
+            self.ensemble.initial_membership(),
+            &self.ids - &self.moved,
+            (leader, following),
+            self.replication.clone(),
+        )
     }
 
     /// Describes each id that has no in-sync voter.
@@ -338,7 +334,7 @@ impl<'a> MigrationVoters<'a> {
             .filter_map(|id| self.new_server_problem(*id))
             .collect();
         let unrestartable =
-            startup::check_restartable(self.ensemble, self.observed, &Quorum::default(), false)
+            startup::check_restartable(self.ensemble, self.observed, &Quorum::unknown(), false)
                 .err();
         [
             Vec::from_iter(unrestartable.map(|obstacle| obstacle.message)),

@@ -1,8 +1,6 @@
 //! Tests that a bad spec change, an upgrade or a deleted object does not take down the ensemble, and how the conditions report
 //! each.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
 use kube::ResourceExt;
 use quorate_admin::status::RefusalPage;
@@ -25,25 +23,8 @@ struct Fixture {
 
 impl Fixture {
     fn new(spec: ValidatedEnsemble) -> Self {
-        let hashes = build::ConfigHashes::default();
-        Self::with_hashes(spec, hashes)
-    }
-
-    /// Returns an ensemble as an earlier release created it: all pods share one `zoo.cfg`.
-    fn of_earlier_release() -> Self {
-        let hash = build::settings_revision(&valid(3));
-        Self::with_hashes(
-            valid(3),
-            BTreeMap::from([("demo-voter".to_owned(), hash)]).into(),
-        )
-    }
-
-    fn with_hashes(spec: ValidatedEnsemble, config_hashes: build::ConfigHashes) -> Self {
         let (observed, config) = (healthy(&spec, 1), ConfigMap::default());
-        let first = Plan {
-            config_hashes,
-            ..plan(&spec, &observed, now())
-        };
+        let first = plan(&spec, &observed, now());
         let mut fixture = Self {
             spec,
             observed,
@@ -141,10 +122,6 @@ impl Fixture {
     }
 }
 
-fn both_releases() -> [Fixture; 2] {
-    [Fixture::new(valid(3)), Fixture::of_earlier_release()]
-}
-
 fn with_users() -> ValidatedEnsemble {
     let mut spec = valid(3);
     spec.auth.users_secret_name = Some("users-quorate-files".to_owned());
@@ -153,17 +130,16 @@ fn with_users() -> ValidatedEnsemble {
 
 #[track_caller]
 fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Fixture)) {
-    for mut fixture in both_releases() {
-        let before = (fixture.template(), fixture.file_of(1));
-        mistake(&mut fixture);
-        assert_eq!(fixture.next_restart(), None);
-        fixture.check_degraded(reason, True);
-        fixture.observed.voter_set = None;
-        fixture.reconcile();
-        assert_eq!((fixture.template(), fixture.file_of(1)), before);
-        fixture.spec = valid(3);
-        assert!(fixture.reconcile().is_converged);
-    }
+    let mut fixture = Fixture::new(valid(3));
+    let before = (fixture.template(), fixture.file_of(1));
+    mistake(&mut fixture);
+    assert_eq!(fixture.next_restart(), None);
+    fixture.check_degraded(reason, True);
+    fixture.observed.voter_set = None;
+    fixture.reconcile();
+    assert_eq!((fixture.template(), fixture.file_of(1)), before);
+    fixture.spec = valid(3);
+    assert!(fixture.reconcile().is_converged);
 }
 
 #[test]
@@ -181,28 +157,27 @@ fn unstartable_spec_is_applied_to_no_server_and_can_be_reverted() {
 
 #[test]
 fn config_file_of_a_running_pod_gets_reloadable_changes_but_not_those_that_need_a_restart() {
-    for mut fixture in both_releases() {
-        fixture.set("snapCount", "777");
-        fixture.set("maxClientCnxns", "77");
-        assert_eq!(fixture.next_restart(), Some(3));
-        fixture.recreate(3);
-        let old = fixture.file_of(1);
-        assert!(
-            old.contains("maxClientCnxns=77\n") && !old.contains("snapCount"),
-            "{old}"
-        );
-        assert!(fixture.file_of(3).contains("snapCount=777\n"));
-        (1..=2).for_each(|id| fixture.recreate(id));
-        fixture.reconcile();
-        assert!(
-            fixture
-                .config
-                .data
-                .unwrap()
-                .values()
-                .all(|file| file.contains("snapCount"))
-        );
-    }
+    let mut fixture = Fixture::new(valid(3));
+    fixture.set("snapCount", "777");
+    fixture.set("maxClientCnxns", "77");
+    assert_eq!(fixture.next_restart(), Some(3));
+    fixture.recreate(3);
+    let old = fixture.file_of(1);
+    assert!(
+        old.contains("maxClientCnxns=77\n") && !old.contains("snapCount"),
+        "{old}"
+    );
+    assert!(fixture.file_of(3).contains("snapCount=777\n"));
+    (1..=2).for_each(|id| fixture.recreate(id));
+    fixture.reconcile();
+    assert!(
+        fixture
+            .config
+            .data
+            .unwrap()
+            .values()
+            .all(|file| file.contains("snapCount"))
+    );
 }
 
 #[test]
@@ -222,24 +197,23 @@ fn manual_edit_of_the_config_map_is_reverted() {
 
 #[test]
 fn crashing_pod_template_reaches_only_one_voter_and_a_revert_restarts_only_that_voter() {
-    for mut fixture in both_releases() {
-        let proven = fixture.template();
-        fixture.spec.image = "bad".to_owned();
-        assert_eq!(fixture.next_restart(), Some(3));
-        assert_ne!(fixture.template(), proven);
-        let (_, waiting) = fixture.reconcile().if_postponed.unwrap();
-        assert_eq!(waiting.templates["demo-voter"].template, proven);
-        fixture.recreate_crashing(3);
-        assert_eq!(fixture.next_restart(), None);
-        fixture.observed = fixture.observed.missing(2);
-        fixture.reconcile();
-        assert_eq!(fixture.template(), proven);
-        fixture.recreate(2);
-        fixture.spec = valid(3);
-        assert_eq!(fixture.next_restart(), Some(3));
-        fixture.recreate(3);
-        assert!(fixture.reconcile().is_converged);
-    }
+    let mut fixture = Fixture::new(valid(3));
+    let proven = fixture.template();
+    fixture.spec.image = "bad".to_owned();
+    assert_eq!(fixture.next_restart(), Some(3));
+    assert_ne!(fixture.template(), proven);
+    let (_, waiting) = fixture.reconcile().if_postponed.unwrap();
+    assert_eq!(waiting.templates["demo-voter"].template, proven);
+    fixture.recreate_crashing(3);
+    assert_eq!(fixture.next_restart(), None);
+    fixture.observed = fixture.observed.missing(2);
+    fixture.reconcile();
+    assert_eq!(fixture.template(), proven);
+    fixture.recreate(2);
+    fixture.spec = valid(3);
+    assert_eq!(fixture.next_restart(), Some(3));
+    fixture.recreate(3);
+    assert!(fixture.reconcile().is_converged);
 }
 
 #[test]

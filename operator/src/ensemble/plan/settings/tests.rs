@@ -6,7 +6,7 @@ use quorate_crd::condition_type;
 use super::*;
 use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::plan::{Plan, plan as whole};
-use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers, valid_with_tls};
+use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_admin::status::RefusalPage;
 use quorate_crd::Operation;
@@ -277,84 +277,4 @@ fn pods_from_an_older_template_that_refuse_their_file_are_reported_and_restarted
     let plan = whole(&ensemble, &newer, now());
     assert_eq!(plan.step, None);
     assert_eq!(said(&plan, condition_type::DEGRADED).1, "SettingsRefused");
-}
-
-#[test]
-fn pod_template_of_an_older_operator_is_kept_on_upgrade_and_replaced_on_password_rotation() {
-    let ensemble = valid(3);
-    let mut rotated = ensemble.clone();
-    rotated.operator_digest = "quorate-operator:another".to_owned();
-    let mut observed = healthy(&ensemble, 2);
-    let kept = |ensemble: &ValidatedEnsemble, observed: &Observed| {
-        config_hashes(ensemble, observed).config_hashes.len()
-    };
-    assert_eq!(kept(&rotated, &observed), 1);
-    let earlier = "a8d8ac3cbdeafcf4".to_owned();
-    let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template = template_fingerprint(
-        &ensemble,
-        ServerGroup::Voters,
-        &ConfigHashes::from(config_hash),
-    );
-    let set = observed.voter_set.as_mut().unwrap();
-    set.template_fingerprint = Some(template);
-    set.settings_hash = Some(earlier);
-    assert_eq!(kept(&ensemble, &observed), 1);
-    assert_eq!(kept(&rotated, &observed), 0);
-}
-
-/// A newer operator mounts fewer keys of the TLS Secret, but that difference alone must not restart any server.
-#[test]
-fn legacy_tls_templates_are_kept_until_a_restart_setting_changes() {
-    let ensemble = ValidatedEnsemble {
-        tls: valid_with_tls(Some("given")).tls,
-        ..valid_with_observers(3)
-    };
-    let earlier = |servers: ServerGroup<'_>, set: &mut ServerSet| {
-        let config_hash = "a8d8ac3cbdeafcf4".to_owned();
-        let config_hashes = ConfigHashes::from(BTreeMap::from([(
-            servers.set_name(&ensemble),
-            config_hash.clone(),
-        )]));
-        let fingerprint = template_fingerprint(&ensemble, servers, &config_hashes);
-        assert_ne!(set.template_fingerprint.as_ref(), Some(&fingerprint));
-        set.template_fingerprint = Some(fingerprint);
-        set.settings_hash = Some(config_hash);
-    };
-    let mut observed = healthy(&ensemble, 2);
-    earlier(ServerGroup::Voters, observed.voter_set.as_mut().unwrap());
-    for group in &ensemble.observers.groups {
-        let found = observed.observers.get_mut(&group.zone).unwrap();
-        earlier(ServerGroup::Observers(group), found.set.as_mut().unwrap());
-    }
-    assert_eq!(config_hashes(&ensemble, &observed).config_hashes.len(), 4);
-    let mut other = ensemble.clone();
-    other.config.insert("snapCount".to_owned(), "7".to_owned());
-    assert_eq!(config_hashes(&other, &observed).config_hashes.len(), 0);
-}
-
-/// Newer templates exclude tainted nodes from the topology spread. Existing pods keep their template until another change
-/// replaces it.
-#[test]
-fn operator_upgrade_does_not_restart_voters_for_the_new_topology_spread_taint_policy() {
-    let mut ensemble = valid(3);
-    ensemble.spread = quorate_crd::Spread::Required;
-    let earlier = settings_revision(&ensemble);
-    let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template = template_fingerprint(
-        &ensemble,
-        ServerGroup::Voters,
-        &ConfigHashes::from(config_hash),
-    );
-    let mut observed = healthy(&ensemble, 2);
-    let set = observed.voter_set.as_mut().unwrap();
-    assert_ne!(set.template_fingerprint.as_ref(), Some(&template));
-    set.template_fingerprint = Some(template);
-    set.settings_hash = Some(earlier);
-    let rests = whole(&ensemble, &observed, now());
-    assert_eq!((&rests.step, &rests.operation), (&None, &None));
-    assert_eq!(said(&rests, condition_type::READY).1, "Converged");
-    let mut other = ensemble.clone();
-    other.config.insert("snapCount".to_owned(), "7".to_owned());
-    assert!(config_hashes(&other, &observed).config_hashes.is_empty());
 }

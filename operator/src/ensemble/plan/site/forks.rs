@@ -36,7 +36,7 @@ impl SiteView<'_> {
 
     /// Describes the servers elsewhere that serve clients on another side of a fork.
     pub(super) fn split_brain(&self) -> Option<Finding> {
-        let leader = report_of(self.observed, self.quorum.leader?)?;
+        let leader = report_of(self.observed, self.quorum.leader()?)?;
         let ids = sides::serving_apart(self.observed, leader);
         let names: Vec<String> = ids.iter().map(|id| self.name_of(*id)).collect();
         let message = format!(

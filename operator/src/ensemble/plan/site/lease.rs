@@ -16,7 +16,6 @@ use quorate_crd::SITE_ID_COUNT;
 use super::SiteView;
 use crate::ensemble::observe::ServerPod;
 use crate::ensemble::plan::health::follows_leader;
-use crate::ensemble::plan::member_lines::all_have_client_port;
 use crate::ensemble::plan::peer_tls::completed_phases;
 use crate::ensemble::plan::quorum::{all_reports, is_unsigned, learner_of, report_of};
 use crate::ensemble::plan::vote_policy::wants_votes;
@@ -92,18 +91,17 @@ impl SiteView<'_> {
             } => {
                 let report = report_of(observed, *id).filter(|_| !is_unsigned(observed, *id));
                 let is_new = report.is_some_and(|report| report.instance_id != *instance_id);
-                !quorum.members.voters.contains(id)
+                !quorum.members().voters.contains(id)
                     || (is_new && follows_leader(observed, quorum, *id))
             }
-            LeasedStep::Reconfig { from_version } => {
-                ConfigVersion::parse(from_version).is_some_and(|from| quorum.members.version > from)
-            }
+            LeasedStep::Reconfig { from_version } => ConfigVersion::parse(from_version)
+                .is_some_and(|from| quorum.members().version > from),
             LeasedStep::Transfer { epoch } => self.leader_epoch() > Some(*epoch),
         }
     }
 
     fn leader_epoch(&self) -> Option<u32> {
-        Some(report_of(self.observed, self.quorum.leader?)?.epoch)
+        Some(report_of(self.observed, self.quorum.leader()?)?.epoch)
     }
 
     /// Whether a step of this site has begun and is not over, so that its lease must stay.
@@ -114,8 +112,8 @@ impl SiteView<'_> {
                 instance_id,
             } => match self.observed.voters.get(id) {
                 // The process of a terminating or force-deleted pod may still look healthy to the other sites.
-                None => self.quorum.following.contains(id),
-                Some(pod) if pod.terminating => self.quorum.members.voters.contains(id),
+                None => self.quorum.following().contains(id),
+                Some(pod) if pod.terminating => self.quorum.members().voters.contains(id),
                 Some(pod) => {
                     let is_old = pod
                         .report
@@ -127,7 +125,9 @@ impl SiteView<'_> {
                     !is_old && is_starting && !self.is_complete(step)
                 }
             },
-            LeasedStep::Reconfig { .. } => self.quorum.is_reconfiguring && !self.is_complete(step),
+            LeasedStep::Reconfig { .. } => {
+                self.quorum.is_reconfiguring() && !self.is_complete(step)
+            }
             LeasedStep::Transfer { .. } => false,
         }
     }
@@ -139,7 +139,7 @@ impl SiteView<'_> {
         let id = survey
             .surveyor
             .ok_or_else(|| Wait::Survey(survey.problems.clone()))?;
-        self.quorum.leader.ok_or(Wait::Leader)?;
+        self.quorum.leader().ok_or(Wait::Leader)?;
         let writer = TargetServer::of(self.observed, id);
         let writer =
             writer.filter(|writer| survey.serving_instance.as_ref() == Some(&writer.instance_id));
@@ -165,14 +165,14 @@ impl SiteView<'_> {
             let mut record = ensemble.site_record(replicas);
             record.votes = wants_votes(ensemble, self.quorum);
             record.peer_tls_phases = completed_phases(ensemble, self.observed);
-            record.has_client_port = all_have_client_port(self.observed);
             registry.sites.insert(name.clone(), record);
         }
         for site in self
             .removed_sites()
             .filter(|_| self.check_may_reconfigure().is_ok())
         {
-            if site.ids.is_disjoint(&self.quorum.members.voters) && self.live_server(site).is_none()
+            if site.ids.is_disjoint(&self.quorum.members().voters)
+                && self.live_server(site).is_none()
             {
                 self.remove_record(&mut registry, &site.name);
             }
@@ -290,7 +290,7 @@ impl SiteView<'_> {
     ) -> Result<StepGuard, Wait> {
         let (observed, quorum) = (self.observed, self.quorum);
         let is_proposed = |report: &MemberReport| report.config.proposed_voters.contains(&id);
-        let votes = quorum.members.voters.contains(&id) || all_reports(observed).any(is_proposed);
+        let votes = quorum.members().voters.contains(&id) || all_reports(observed).any(is_proposed);
         let is_in_sync =
             serves(pod) || learner_of(observed, quorum, id).is_some_and(|learner| learner.synced);
         if self.is_alone() {
@@ -303,7 +303,7 @@ impl SiteView<'_> {
             })
         };
         if !is_in_sync {
-            let is_needed = votes && self.ensemble.formation.complete && quorum.leader.is_none();
+            let is_needed = votes && self.ensemble.formation.complete && quorum.leader().is_none();
             if is_needed && !pod.is_stuck() {
                 return Err(Wait::Leader);
             }
@@ -339,7 +339,7 @@ impl SiteView<'_> {
     /// Whether this is an ensemble that has just become a site. Its servers know nothing of sites until they restart,
     /// so the first restart cannot have a lease, and no other site can exist.
     fn is_alone(&self) -> bool {
-        let mut voters = self.quorum.members.voters.iter();
+        let mut voters = self.quorum.members().voters.iter();
         self.observed.site.is_unsupported
             && self.directory.others().is_empty()
             && voters.all(|id| self.ensemble.manages(*id))

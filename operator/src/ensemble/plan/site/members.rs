@@ -37,7 +37,7 @@ struct Wanted {
 
 impl SiteView<'_> {
     pub(in crate::ensemble::plan) fn proposals(&self, rollout: &Rollout) -> Proposals {
-        if self.quorum.leader.is_none() {
+        if self.quorum.leader().is_none() {
             return Proposals::default();
         }
         let wanted = [
@@ -66,7 +66,7 @@ impl SiteView<'_> {
     fn change(&self, id: u8, change: MemberChange, line: Option<String>) -> Result<Step, Wait> {
         Ok(Step::ChangeMember {
             via: reconfig_target(self.ensemble, self.observed, self.quorum)?,
-            from: self.quorum.members.version,
+            from: self.quorum.members().version,
             server_id: id,
             line,
             change,
@@ -76,7 +76,7 @@ impl SiteView<'_> {
 
     /// Checks that the member `id` may lose its vote, if it has one.
     fn check_leaving(&self, id: u8) -> Result<(), Wait> {
-        let leaving = self.quorum.members.voters.contains(&id).then_some(id);
+        let leaving = self.quorum.members().voters.contains(&id).then_some(id);
         self.check_move(&VoteMove {
             leaving,
             ..VoteMove::default()
@@ -109,7 +109,7 @@ impl SiteView<'_> {
         let site = self
             .removed_sites()
             .min_by_key(|site| self.live_server(site).is_some())?;
-        let mut voters = &site.ids & &self.quorum.members.voters;
+        let mut voters = &site.ids & &self.quorum.members().voters;
         voters.retain(|id| !self.ensemble.manages(*id));
         let step = match (self.live_server(site), voters.last()) {
             (Some(id), _) => Err(Wait::VoteBlocked(format!(
@@ -126,13 +126,13 @@ impl SiteView<'_> {
 
     /// The rollout goes first, because it gives the servers the certificates for their new names.
     fn readdress(&self, rollout: &Rollout) -> Option<Wanted> {
-        let misaddressed = misaddressed_voters(self.ensemble, &self.quorum.members);
+        let misaddressed = misaddressed_voters(self.ensemble, self.quorum.members());
         let id = next_to_leave(self.quorum, &misaddressed)?;
         let change = VoteMove {
             misaddressed,
             ..VoteMove::default()
         };
-        let lists_client = self.quorum.members.line_of(id)?.has_client_port();
+        let lists_client = self.quorum.members().line_of(id)?.has_client_port();
         let step = || {
             if *rollout != Rollout::Done {
                 return Err(Wait::RolloutDone);
@@ -162,7 +162,7 @@ impl SiteView<'_> {
     /// Picks the first external server whose role can change now, in the order of `next_to_leave`.
     fn change_external(&self) -> Option<Wanted> {
         let (ids, role) = self.site.external_servers.as_ref()?;
-        let mut pending = pending_external_servers(self.ensemble, &self.quorum.members);
+        let mut pending = pending_external_servers(self.ensemble, self.quorum.members());
         let change = match role {
             ExternalRole::Voter => MemberChange::Promote,
             ExternalRole::Observer => MemberChange::Demote,
@@ -193,7 +193,7 @@ impl SiteView<'_> {
         if !self.directory.is_external(id) {
             return blocked("it belongs to a site; remove its id from spec.site.externalServers");
         }
-        let Some(line) = self.quorum.members.line_of(id) else {
+        let Some(line) = self.quorum.members().line_of(id) else {
             return blocked("it is not a member; remove its id from spec.site.externalServers");
         };
         if change == MemberChange::Promote {
@@ -226,7 +226,7 @@ impl SiteView<'_> {
         let is_stable =
             |id: &u8| check_member_stable(ensemble, observed, quorum, *id, self.now).is_ok();
         let leader = quorum
-            .leader
+            .leader()
             .filter(|id| ensemble.manages(*id) && is_stable(id))?;
         if self.site.prefer_leader || self.check_may_reconfigure().is_err() {
             return None;
@@ -235,7 +235,7 @@ impl SiteView<'_> {
             let site = self.directory.site_of(*id);
             site.is_some_and(|site| site.prefer_leader && site.votes)
         };
-        let mut voters = quorum.synced_voters.iter().copied();
+        let mut voters = quorum.synced_voters().iter().copied();
         let target = voters.find(|id| is_preferred(id) && is_stable(id))?;
         Some(Step::TransferLeadership {
             leader: TargetServer::of(observed, leader)?,

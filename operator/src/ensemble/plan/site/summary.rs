@@ -66,7 +66,7 @@ impl SiteView<'_> {
     ) -> SiteSummary {
         let lines = self
             .quorum
-            .members
+            .members()
             .server_lines()
             .filter(|line| has(line.id));
         hosts.extend(lines.map(|line| (line.id, line.host().to_owned())));
@@ -75,8 +75,8 @@ impl SiteView<'_> {
             SiteServer {
                 server_id: id,
                 host,
-                voter: self.quorum.members.voters.contains(&id),
-                leader: self.quorum.leader == Some(id),
+                voter: self.quorum.members().voters.contains(&id),
+                leader: self.quorum.leader() == Some(id),
                 state,
                 message,
             }
@@ -98,7 +98,7 @@ impl SiteView<'_> {
             };
             return (SiteServerState::Unreachable, why);
         };
-        let has_other_leader = quorum.leader.is_some() && !follows_leader(observed, quorum, id);
+        let has_other_leader = quorum.leader().is_some() && !follows_leader(observed, quorum, id);
         if !report.serving || has_other_leader {
             let blocker = report.blocker.as_ref();
             let blocker = blocker.map(|blocker| format!("it has the blocker {}", blocker.reason));

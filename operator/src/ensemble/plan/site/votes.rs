@@ -48,8 +48,8 @@ impl SiteView<'_> {
         let (ensemble, quorum) = (self.ensemble, self.quorum);
         let unavailable = replace::unavailable_voters(ensemble, self.observed, quorum, self.now);
         let change = VoteMove {
-            joining: &replace::wanted(ensemble, &unavailable) - &quorum.members.voters,
-            misaddressed: misaddressed_voters(ensemble, &quorum.members),
+            joining: &replace::wanted(ensemble, &unavailable) - &quorum.members().voters,
+            misaddressed: misaddressed_voters(ensemble, quorum.members()),
             ..VoteMove::default()
         };
         self.check_members(&change)?;
@@ -73,7 +73,7 @@ impl SiteView<'_> {
     pub(super) fn check_move(&self, change: &VoteMove) -> Result<(), Finding> {
         if change.joining.is_empty() && self.absent(change.leaving).is_some() {
             self.check_may_reconfigure()?;
-            return self.check_not_static(&self.quorum.following);
+            return self.check_not_static(self.quorum.following());
         }
         self.check_members(change)?;
         self.check_connections(change)
@@ -108,10 +108,10 @@ impl SiteView<'_> {
                 Wait::Survey(survey.problems.clone()),
             ));
         }
-        if self.quorum.leader.is_none() {
+        if self.quorum.leader().is_none() {
             return Err(Finding::new(Reason::NoLeader, Wait::Leader));
         }
-        if self.quorum.is_reconfiguring {
+        if self.quorum.is_reconfiguring() {
             return Err(Finding::new(Reason::Reconfiguring, Wait::Reconfiguration));
         }
         Ok(())
@@ -120,7 +120,7 @@ impl SiteView<'_> {
     /// Checks that no server line has a wildcard host. Static members often have one in their own line, and a
     /// reconfiguration would copy the leader's lines to all servers.
     fn check_no_wildcard_host(&self) -> Result<(), Finding> {
-        let mut lines = self.quorum.members.server_lines();
+        let mut lines = self.quorum.members().server_lines();
         let Some(line) = lines.find(ServerLine::has_wildcard_host) else {
             return Ok(());
         };
@@ -135,7 +135,7 @@ impl SiteView<'_> {
 
     /// Returns the voters and the joining servers, without a leaving voter that is absent.
     fn involved(&self, change: &VoteMove) -> BTreeSet<u8> {
-        let mut ids = &self.quorum.members.voters | &change.joining;
+        let mut ids = &self.quorum.members().voters | &change.joining;
         ids.retain(|id| Some(*id) != self.absent(change.leaving));
         ids
     }
@@ -175,7 +175,7 @@ impl SiteView<'_> {
             return Err(Wait::CaughtUp(self.name_of(id)));
         }
         let report = report_of(observed, id).filter(|_| !is_unsigned(observed, id));
-        match report.is_some_and(|report| report.config.version < quorum.members.version) {
+        match report.is_some_and(|report| report.config.version < quorum.members().version) {
             true => Err(Wait::ConfigAt(self.name_of(id))),
             false => Ok(()),
         }
@@ -185,15 +185,15 @@ impl SiteView<'_> {
     fn external(&self, ids: &BTreeSet<u8>) -> Vec<u8> {
         let ids = ids.iter().copied();
         let mut ids: Vec<u8> = ids.filter(|id| self.directory.is_external(*id)).collect();
-        ids.sort_by_key(|id| self.quorum.leader == Some(*id));
+        ids.sort_by_key(|id| self.quorum.leader() == Some(*id));
         ids
     }
 
     /// Whether only a reconfiguration can show whether the external voters accept one.
     pub(super) fn needs_probe(&self) -> bool {
-        let external = self.external(&self.quorum.following);
+        let external = self.external(self.quorum.following());
         !external.is_empty()
-            && !self.quorum.members.version.is_of_reconfiguration()
+            && !self.quorum.members().version.is_of_reconfiguration()
             && external
                 .iter()
                 .all(|id| external_version(self.observed, *id).is_some())
@@ -202,7 +202,7 @@ impl SiteView<'_> {
     /// Checks that each external server among `ids` reports the version of the latest reconfiguration. A server with
     /// `reconfigEnabled=false` would keep counting votes by its old config. The message has the user's next step.
     fn check_not_static(&self, ids: &BTreeSet<u8>) -> Result<(), Finding> {
-        let (external, members) = (self.external(ids), &self.quorum.members);
+        let (external, members) = (self.external(ids), self.quorum.members());
         let version_of = |id: &u8| external_version(self.observed, *id);
         let lacks_port = |id: &u8| {
             members

@@ -72,7 +72,7 @@ impl Leading {
             if self
                 .links
                 .get(&id)
-                .is_some_and(|link| link.capabilities.sessions)
+                .is_some_and(|link| link.capabilities.quorate)
             {
                 let (link, packet) = (id, Packet::DuplicateId);
                 out.push(Output::ToLink { link, packet });
@@ -96,8 +96,7 @@ impl Leading {
         self.epoch().is_some_and(|epoch| current > Some(epoch))
     }
 
-    /// Rejects a learner from a later epoch, once a quorum has confirmed that this server still leads. An earlier
-    /// release is only disconnected, because it would react by giving up its data.
+    /// Rejects a learner from a later epoch, once a quorum has confirmed that this server still leads.
     pub(super) fn reject_foreign(
         &mut self,
         id: LinkId,
@@ -108,7 +107,7 @@ impl Leading {
         let link = self
             .links
             .get_mut(&id)
-            .filter(|link| link.capabilities.timeline);
+            .filter(|link| link.capabilities.quorate);
         let (Some(link), Stage::Broadcast(_)) = (link, &self.stage) else {
             return Err("its data is from a later epoch than this server's".to_owned());
         };

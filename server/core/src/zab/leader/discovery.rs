@@ -42,18 +42,16 @@ impl Leading {
             link.sid = Some(info.sid);
             link.observer = observer;
             link.capabilities = Capabilities::negotiate(info, observer, &local.cfg);
-            let instance = info.instance.filter(|_| link.capabilities.sessions);
+            let instance = info.instance.filter(|_| link.capabilities.quorate);
             link.instance = instance.map(|instance| instance.id);
             link.state = LinkState::AwaitEpoch;
             link.precedes_epoch = matches!(self.stage, Stage::Discovery { .. });
-            if link.capabilities.timeline
-                && instance.is_some_and(|instance| instance.current_epoch.is_none())
-            {
+            if instance.is_some_and(|instance| instance.current_epoch.is_none()) {
                 link.may_have_lost_data = !observer;
                 self.witnesses.exclude(info.sid);
             }
             link.wants_log =
-                info.wants_log && link.capabilities.timeline && !link.may_have_lost_data;
+                info.wants_log && link.capabilities.quorate && !link.may_have_lost_data;
         }
         if self.park_duplicate(id, out) {
             return Ok(());
@@ -98,7 +96,7 @@ impl Leading {
     }
 
     /// Steps down if a learner repeatedly reports an accepted epoch above this leader's, so that it can rejoin in a
-    /// later epoch. The learner must be a voter, or a Quorate server that has followed before, and of this lineage.
+    /// later epoch. The learner must be a voter, or a Quorate server, and of this lineage.
     pub(super) fn check_promise(
         &mut self,
         info: &LearnerInfo,
@@ -109,18 +107,15 @@ impl Leading {
         let Some(epoch) = self.epoch().filter(|epoch| promised > *epoch) else {
             return Ok(());
         };
-        // An Apache or older Quorate server (no instance id) does not report its current epoch, so a large jump in its
+        // An Apache server (no instance id) does not report its current epoch, so a large jump in its
         // accepted epoch may mean that it runs on a restored backup. Do not step down for such a server: its vote would
         // win the next election.
         let may_be_restored = info.instance.is_none() && promised.has_recovery_gap_since(epoch);
-        let current = info.instance.and_then(|instance| instance.current_epoch);
-        let has_followed = info.has_timeline()
-            || current > Some(Epoch(0)) && !promised.has_recovery_gap_since(epoch);
         let lineage = info
             .instance
             .and_then(|instance| instance.lineage)
             .filter(|claim| claim.is_final);
-        let insists = (local.ensemble.is_voter(sid) || has_followed)
+        let insists = (local.ensemble.is_voter(sid) || info.instance.is_some())
             && !may_be_restored
             && !local.custody.is_foreign(lineage)
             && is_plausible(promised, epoch)
@@ -186,7 +181,7 @@ impl Leading {
 
     pub(super) fn send_leader_info(&mut self, id: LinkId, epoch: Epoch, out: &mut Outputs) {
         if let Some(link) = self.links.get_mut(&id) {
-            if link.capabilities.sessions && matches!(self.stage, Stage::EpochAcks(_)) {
+            if link.capabilities.quorate && matches!(self.stage, Stage::EpochAcks(_)) {
                 send_sessions(id, SessionPacket::ReportMoves, out);
             }
             link.state = LinkState::ExpectAckEpoch;

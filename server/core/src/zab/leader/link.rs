@@ -70,8 +70,7 @@ pub(crate) enum LinkState {
 pub(crate) struct Link {
     pub(crate) sid: Option<Sid>,
     pub(crate) observer: bool,
-    /// The id that distinguishes the learner's process from others with the same server id; `None` for Apache servers
-    /// and earlier Quorate releases.
+    /// The id that distinguishes the learner's process from others with the same server id; `None` for Apache servers.
     pub(crate) instance: Option<u64>,
     pub(crate) capabilities: Capabilities,
     pub(crate) lineage: Option<LineageClaim>,
@@ -174,9 +173,7 @@ impl Link {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
         // A learner that reports its progress is not silent while it catches up, so its first heartbeat is not awaited.
-        if self.capabilities.heartbeats
-            && self.capabilities.lease_link
-            && local.awake.has_heartbeats()
+        if self.capabilities.heartbeats && self.capabilities.quorate && local.awake.has_heartbeats()
         {
             self.detector.record_heartbeat(local.heartbeat(0));
         }

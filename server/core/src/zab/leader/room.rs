@@ -43,7 +43,7 @@ impl Leading {
             .filter(|link| link.is_serving() && !link.observer);
         let capacities = followers.filter_map(|link| {
             // The report of a follower with a lease link is on its way. Other servers never send one.
-            let assumed = if link.capabilities.lease_link {
+            let assumed = if link.capabilities.quorate {
                 local.capacity
             } else {
                 Capacity::UNLIMITED

@@ -1,12 +1,12 @@
 //! The leader's side of session leases (`request/clients/lease.rs`) and of the table of session moves between servers
 //! (`session/moves.rs`).
 
-use zk_wire::quorum::{MoveId, Packet, SessionPacket, TransferPacket};
+use zk_wire::quorum::{MoveId, SessionPacket};
 use zk_wire::{Epoch, SessionId};
 
 use super::confirmation::ConfirmedAction;
 use super::{Leading, Stage};
-use crate::io::{LinkId, Output, Outputs};
+use crate::io::{LinkId, Outputs};
 use crate::local::Local;
 use crate::session::Owner;
 use crate::time::Now;
@@ -65,11 +65,8 @@ impl Leading {
         };
         local.record_move(session, id);
         for (to, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
-            if link.capabilities.sessions {
+            if link.capabilities.quorate {
                 send_sessions(*to, SessionPacket::Moves(vec![(session, id)]), out);
-            } else if link.capabilities.transfer && owner != Owner::Learner(*to) {
-                let packet = Packet::Transfer(TransferPacket::Moved(session));
-                out.push(Output::ToLink { link: *to, packet });
             }
         }
         true

@@ -83,11 +83,11 @@ impl Leading {
 
     fn supports_probes(&self, sid: Sid, local: &Local) -> bool {
         let mut links = self.voter_links(local);
-        sid == self.me || links.any(|(voter, link)| voter == sid && link.capabilities.probes)
+        sid == self.me || links.any(|(voter, link)| voter == sid && link.capabilities.quorate)
     }
 
-    /// Whether a quorum of voters has reached `candidate`. Apache servers and earlier releases cannot send or answer a
-    /// probe, so they count as having reached it.
+    /// Whether a quorum of voters has reached `candidate`. Apache servers cannot send or answer a probe, so
+    /// they count as having reached it.
     ///
     /// A request without a target may come from this server's shutdown. This server is then left out of the quorum,
     /// unless the followers alone are too few.
@@ -141,7 +141,7 @@ impl Leading {
     ) {
         let targets = self
             .voter_links(local)
-            .filter(|(sid, link)| candidates.contains(sid) && link.capabilities.probes);
+            .filter(|(sid, link)| candidates.contains(sid) && link.capabilities.quorate);
         for (sid, answer) in
             targets.filter_map(|(sid, link)| Some((sid, probe_answer(link.instance?))))
         {

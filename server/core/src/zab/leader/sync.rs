@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{Packet, SessionPacket, TransferPacket};
+use zk_wire::quorum::{Packet, SessionPacket};
 use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
@@ -13,7 +13,6 @@ use crate::db::LogEntry;
 use crate::io::{DiskOp, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
-use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
 use crate::zab::sessions::{send_moves, send_sessions};
@@ -208,11 +207,11 @@ impl Leading {
             return;
         };
         link.state = LinkState::ExpectNewLeaderAck;
-        if link.capabilities.lease_link {
+        if link.capabilities.quorate {
             let token = Self::lease_token(local);
             send_sessions(id, SessionPacket::LeaseLinkOffer { token }, out);
         }
-        let (sid, observer, has_extensions) = (link.sid, link.observer, link.capabilities.sessions);
+        let (sid, observer, has_extensions) = (link.sid, link.observer, link.capabilities.quorate);
         let proposed = self.stage.broadcast().filter(|_| !observer);
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
         link.lag.sync_sent(last_zxid, through);
@@ -331,14 +330,6 @@ impl Leading {
                 packet: Packet::UpToDate,
             });
             self.confirmations.probe(id, link, out);
-            if link.capabilities.transfer && !link.capabilities.sessions {
-                // Tell this learner which sessions moved to other servers while it was disconnected, because it still
-                // has those sessions' old connections.
-                for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
-                    let packet = Packet::Transfer(TransferPacket::Moved(session));
-                    out.push(Output::ToLink { link: id, packet });
-                }
-            }
             self.permit_shutdowns(&local.ensemble, out);
             return Ok(());
         }

@@ -24,7 +24,7 @@ impl Leading {
     ) {
         if let Some(link) = self.links.get_mut(&id) {
             // The other capabilities apply only once the learner is admitted.
-            link.capabilities.timeline = Capabilities::has_timeline(info, &local.cfg);
+            link.capabilities.quorate = Capabilities::are_both_quorate(info, &local.cfg);
             link.lineage = info.instance.and_then(|instance| instance.lineage);
         }
         if self.epoch().is_some() {
@@ -39,7 +39,7 @@ impl Leading {
             return;
         };
         link.has_outdated_timeline = false;
-        if link.capabilities.timeline {
+        if link.capabilities.quorate {
             let packet = Packet::History(Box::new(LeaderHistory {
                 timeline: self.timeline.clone(),
                 last: log.last(),
@@ -72,7 +72,7 @@ impl Leading {
         if let Some(lineage) = &mut timeline.lineage
             && local
                 .ensemble
-                .is_quorum(serving(|link| link.capabilities.timeline))
+                .is_quorum(serving(|link| link.capabilities.quorate))
         {
             lineage.confirmed.get_or_insert(timeline.epoch);
         }
@@ -92,7 +92,7 @@ impl Leading {
     pub(super) fn choose_timeline(&self, epoch: Epoch, local: &Local) -> Timeline {
         let voters = || {
             self.links.values().filter(|link| {
-                link.capabilities.timeline
+                link.capabilities.quorate
                     && link.sid.is_some_and(|sid| local.ensemble.is_voter(sid))
             })
         };

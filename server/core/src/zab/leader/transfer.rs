@@ -240,8 +240,7 @@ impl Leading {
             | Step::Refused
             | Step::Offer(_)
             | Step::Follow(_)
-            | Step::MayLeave
-            | Step::Moved(_) => Ok(()),
+            | Step::MayLeave => Ok(()),
         }
     }
 

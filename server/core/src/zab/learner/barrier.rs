@@ -1,8 +1,8 @@
 //! The learner's side of syncs and lease renewals (requests to extend sessions), which complete only after the leader
 //! has proven that it still leads.
 //!
-//! A Quorate leader confirms its leadership with a quorum before it answers either request. Apache leaders and earlier
-//! Quorate releases do not, so their SYNC reply is proof only if the leader and this server together are a quorum.
+//! A Quorate leader confirms its leadership with a quorum before it answers either request. Apache leaders do
+//! not, so their SYNC reply is proof only if the leader and this server together are a quorum.
 //! Otherwise this server submits an empty multi as a barrier: its commit needs a quorum and changes no data.
 
 use bytes::Bytes;

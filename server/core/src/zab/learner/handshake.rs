@@ -27,7 +27,6 @@ impl Learner {
         let instance = Instance {
             id: local.cfg.seed,
             current_epoch: local.voter_state().announced_epoch(),
-            has_timeline: true,
             lineage: local.custody.lineage(),
         };
         let info = LearnerInfo {
@@ -37,8 +36,6 @@ impl Learner {
             supports_transfer: local.cfg.transfer,
             supports_heartbeats: local.awake.has_heartbeats(),
             supports_keeper: local.cfg.keeper.is_some(),
-            supports_lease_link: !local.cfg.like_apache,
-            supports_probes: !local.cfg.like_apache,
             wants_log: local.wants_log(),
             commits_early: self.wants_early_commits(local),
             // An observer master also forwards the writes of Apache observers, which wait for a transaction.

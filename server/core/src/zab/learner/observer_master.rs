@@ -282,7 +282,7 @@ impl Learner {
                 }
             }
             (ObserverLinkState::ExpectNewLeaderAck, Packet::PingReply { .. })
-                if observer.capabilities.lease_link =>
+                if observer.capabilities.quorate =>
             {
                 Ok(())
             }
@@ -524,7 +524,7 @@ impl Learner {
     pub(super) fn relay_to_observers(&self, packet: &SessionPacket, out: &mut Outputs) {
         let observers = self.observer_master.iter().flat_map(|m| &m.observers);
         for (link, observer) in observers {
-            if observer.capabilities.sessions && observer.stream_open() {
+            if observer.capabilities.quorate && observer.stream_open() {
                 send_sessions(*link, packet.clone(), out);
             }
         }

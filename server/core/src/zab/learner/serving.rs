@@ -206,8 +206,7 @@ impl Learner {
             | TransferPacket::Accepted
             | TransferPacket::Refused
             | TransferPacket::Leaves
-            | TransferPacket::Reached(_)
-            | TransferPacket::Moved(_) => {
+            | TransferPacket::Reached(_) => {
                 return Ok(());
             }
         };

@@ -17,10 +17,6 @@ pub(super) struct StreamDelay {
 
 impl StreamDelay {
     pub(super) fn record_heartbeat(&mut self, stamp: u64, now: Mono) {
-        // The observer masters of earlier releases send no time.
-        if stamp == 0 {
-            return;
-        }
         let (due, last) = self.last_heartbeat.unwrap_or((now, stamp));
         let elapsed_ms = now.as_ms().saturating_sub(due.as_ms());
         let advance_ms = stamp.saturating_sub(last).min(elapsed_ms);

@@ -48,8 +48,6 @@ struct Overview {
     elections: Vec<Election>,
     fsync: Fsync,
     top_clients: TopClients,
-    /// A copy of `topClients` under its former name, which clients of earlier releases still read.
-    talkers: TopClients,
     limits: Vec<LimitUsage>,
     load: Load,
 }
@@ -122,7 +120,6 @@ fn overview(admin: &AdminContext) -> Overview {
     let context = &admin.context;
     let published = admin.core.published();
     let clients = admin.port.clients.all();
-    let top_clients = TopClients::rank(&clients);
     let own = published.status.sid;
     let members = members(context, &published.status);
     let configs = published.status.configs.as_ref();
@@ -142,8 +139,7 @@ fn overview(admin: &AdminContext) -> Overview {
         members,
         elections: context.history.elections(),
         fsync: fsync(context),
-        top_clients: top_clients.clone(),
-        talkers: top_clients,
+        top_clients: TopClients::rank(&clients),
         limits: limits(admin, &clients),
         load: Load::clone(&admin.port.load.load()),
     }

@@ -198,9 +198,8 @@ fn data_page(data: Option<&[u8]>) -> DataPage {
     let cut = data.len() > DATA_LEN_MAX;
     let shown = data.get(..DATA_LEN_MAX).unwrap_or(data);
     let text = as_text(shown, cut).map(str::to_owned);
-    let bytes = || shown.iter().map(|byte| format!("{byte:02x}")).collect();
     DataPage {
-        hex: text.is_none().then(bytes),
+        hex: text.is_none().then(|| hex::encode(shown)),
         text,
         cut,
     }

@@ -75,7 +75,7 @@ impl Probes {
         let sent = stream.write_all(&reply).await;
         sent.and(stream.shutdown().await)
             .map_err(|e| e.to_string())?;
-        // Closing with the caller's message unread would reset the connection. Earlier releases send none.
+        // Closing with the caller's message unread would reset the connection.
         if !matches!(timeout(MESSAGE_TIMEOUT, stream.read_u64()).await, Ok(Ok(_))) {
             tracing::debug!("a probe has ended without a message");
         }

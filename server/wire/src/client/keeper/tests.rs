@@ -27,9 +27,7 @@ const STAT: Stat = Stat {
 };
 
 fn hex(text: &str) -> Bytes {
-    let digits = text.replace(' ', "");
-    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-    (0..digits.len()).step_by(2).map(byte).collect()
+    hex::decode(text.replace(' ', "")).unwrap().into()
 }
 
 /// Decodes a request from its opcode and body.

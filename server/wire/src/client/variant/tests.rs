@@ -16,9 +16,7 @@ const FLAGS_REQUEST: &str =
 const FLAGS_BLOCK_HEAD: &str = "5b331ad82102b389 40e312b355256dd8 82 31000000 26000000 f017";
 
 fn hex(text: &str) -> BytesMut {
-    let digits = text.replace(' ', "");
-    let byte = |pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.as_bytes().chunks(2).map(byte).collect()
+    BytesMut::from_iter(hex::decode(text.replace(' ', "")).unwrap())
 }
 
 fn captured_block() -> BytesMut {

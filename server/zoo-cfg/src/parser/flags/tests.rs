@@ -60,33 +60,39 @@ fn quotes_around_jvm_flag_or_its_value_keep_spaces_and_other_quotes_are_literal(
     check("-Da='' '", "", &[("a", "")]);
 }
 
-/// Evaluates `text` as `java.env` with `config` as `zoo.cfg`. Returns the properties and warnings, or the error
-/// message.
-fn evaluate_java_env(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
-    let environment = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
-    let flags = JvmFlags::with_files(
-        &[("java.env", text.to_owned())],
-        &SERVER_VARIABLES,
-        environment,
-        &|path| match path.to_str()? {
-            "/etc/login.options" => Some("-Dzookeeper.enforce.auth.enabled=true".to_owned()),
-            "/etc/login.sh" | "/conf/login.sh" => {
-                Some("JVMFLAGS=-Dzookeeper.enforce.auth.enabled=true".to_owned())
-            }
-            "/etc/loop.sh" => Some(". /etc/loop.sh".to_owned()),
-            "/etc/java.options" => {
-                Some("# -Dno.no=1\n-D\"a.b\"=/conf/x # why\n\"-Dc.d=\\\n  e\"\n".to_owned())
-            }
-            _ => None,
-        },
-    );
-    let r = Reader::new(Path::new("zoo.cfg"), config, &flags);
-    let warnings = flags.check_ignored(r.path(), |key| r.raw(key).is_some());
-    let definitions = flags
-        .definitions
-        .iter()
-        .map(|f| format!("{}={}", f.name, f.value));
-    Ok((definitions.collect(), warnings.map_err(|e| e.to_string())?))
+/// Evaluates `text` as `java.env` with `config` as `zoo.cfg`. `/conf` stands for their directory, which has some more files.
+/// Returns the properties and warnings, or the error message.
+fn evaluate_java_env(
+    text: impl AsRef<[u8]>,
+    config: &str,
+) -> Result<(Vec<String>, Vec<String>), String> {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let login = "-Dzookeeper.enforce.auth.enabled=true";
+    for (name, text) in [
+        ("java.env", text.as_ref()),
+        ("login.options", login.as_bytes()),
+        ("login.sh", format!("JVMFLAGS={login}").as_bytes()),
+        ("loop.sh", b". $ZOOCFGDIR/loop.sh"),
+        (
+            "java.options",
+            b"# -Dno.no=\xe4\n-D\"a.b\"=/conf/x # why\n\"-Dc.d=\\\n  e\"\n",
+        ),
+        ("latin.options", b"\n-Da.b=\xe4"),
+    ] {
+        std::fs::write(directory.join(name), text).unwrap();
+    }
+    let shown = |text: String| text.replace(directory.to_str().unwrap(), "/conf");
+    let flags = JvmFlags::of_server(directory, |_| None).map_err(|e| shown(e.to_string()))?;
+    let r = Reader::new(Path::new("zoo.cfg"), config, &JvmFlags::default());
+    let warnings = flags.check_ignored(|key| r.raw(key).is_some());
+    let warnings = warnings.map_err(|e| shown(e.to_string()))?;
+    let definitions = flags.definitions.iter();
+    let definitions = definitions.map(|f| shown(format!("{}={}", f.name, f.value)));
+    Ok((
+        definitions.collect(),
+        warnings.into_iter().map(shown).collect(),
+    ))
 }
 
 #[test]
@@ -95,8 +101,8 @@ fn shell_assignments_in_java_env_file_yield_system_properties() {
         "export SERVER_JVMFLAGS=\"-Xmx1g -Da.b=/conf/x -Dc.d=e\"",
         "#!/bin/sh\n# -Dno.no=1\nJVMFLAGS='-Da.b=/conf/x \n -Dc.d=e' # why\nexport JVMFLAGS\n",
         "X=$ZOOCFGDIR/x; JVMFLAGS=\"$JVMFLAGS -Da.b=${X}\"\nJVMFLAGS+=\" \\\n-Dc.d=${NONE:-e}\"",
-        "JVMFLAGS=@/etc/java.options",
-        "EXTRA_ARGS='-name zookeeper -XX:VMOptionsFile=/etc/java.options'",
+        "JVMFLAGS=@$ZOOCFGDIR/java.options",
+        "EXTRA_ARGS=\"-name zookeeper -XX:VMOptionsFile=$ZOOCFGDIR/java.options\"",
         "JVMFLAGS=-Dold.one=1\nexport A=1 JVMFLAGS=\"-Xmx$(size \"a b\")m -Da.b=/conf/x\"' -Dc.d=e'",
     ] {
         let expected = ["a.b=/conf/x", "c.d=e"].map(str::to_owned).to_vec();
@@ -116,12 +122,24 @@ fn security_flag_needing_shell_evaluation_fails_startup_unless_set_elsewhere() {
         format!("[ -f x ] && export JVMFLAGS=\"{flag}=true\""),
         format!("test -f x &&\n  SASL={flag}=true\nJVMFLAGS=$SASL"),
         format!("secure() {{\n JVMFLAGS={flag}=true\n}}"),
+        format!("if [ -n \"$DEBUG\" ]; then\n  echo debug setup done\n  JVMFLAGS={flag}=true\nfi"),
+        format!(": <<'DISABLED'\nJVMFLAGS={flag}=true\nDISABLED\n"),
+        format!("JVMFLAGS={flag}=true\nunset JVMFLAGS"),
+        format!("JVMFLAGS={flag}=true\nx && JVMFLAGS=\"$JVMFLAGS -Xmx1g\""),
+        format!("JVMFLAGS={flag}=true\neval \"$(x)\""),
+        format!("clear() {{ JVMFLAGS=; }}\nJVMFLAGS={flag}=true\nclear"),
+        format!("x || return 0\nJVMFLAGS={flag}=true"),
+        format!("x || exit 1\nJVMFLAGS={flag}=true"),
+        format!("set -e\nx\nJVMFLAGS={flag}=true"),
+        format!(": ${{X:?}}\nJVMFLAGS={flag}=true"),
+        format!("JAVA_TOOL_OPTIONS={flag}=true"),
         format!("JVMFLAGS=\"{flag}=$(cat x)\""),
         format!("JVMFLAGS=\"{flag}=$SET_BY_ANOTHER_SCRIPT\""),
     ] {
         let error = evaluate_java_env(&text, "").unwrap_err();
         assert!(
-            error.starts_with(&format!("java.env: {flag} depends")),
+            error.starts_with("/conf/java.env:")
+                && error.contains("set sessionRequireClientSASLAuth in zoo.cfg"),
             "{text}: {error}"
         );
         let (definitions, _) =
@@ -139,7 +157,7 @@ fn ineffective_java_env_entries_warn_without_leaking_values() {
         "JMXPORT",
         "line 2",
         "java.env: -javaagent: no effect",
-        "-Djute.maxbuffer depends",
+        "java.env:3: ignored: only a shell can tell the value of jute.maxbuffer",
     ] {
         assert!(warnings.contains(part), "{part}: {warnings}");
     }
@@ -149,17 +167,16 @@ fn ineffective_java_env_entries_warn_without_leaking_values() {
 #[test]
 fn sourced_script_applies_unless_a_condition_guards_it() {
     for text in [
-        ". /etc/login.sh >/dev/null",
-        "F=/etc/login; source \"$F.sh\"",
+        ". $ZOOCFGDIR/login.sh >/dev/null",
+        "F=$ZOOCFGDIR/login; source \"$F.sh\"",
     ] {
         let expected = vec!["zookeeper.enforce.auth.enabled=true".to_owned()];
         assert_eq!(evaluate_java_env(text, ""), Ok((expected, Vec::new())));
     }
     for text in [
-        "[ -r x ] && . /etc/login.sh",
-        ". \"$(dirname \"$0\")/login.sh\"",
-        "[ -r x ] && JVMFLAGS=@/etc/login.options",
-        "if true; then . /etc/login.sh; fi",
+        "[ -r x ] && . $ZOOCFGDIR/login.sh",
+        "[ -r x ] && JVMFLAGS=@$ZOOCFGDIR/login.options",
+        "if true; then . $ZOOCFGDIR/login.sh; fi",
     ] {
         let error = evaluate_java_env(text, "").unwrap_err();
         assert!(
@@ -167,8 +184,80 @@ fn sourced_script_applies_unless_a_condition_guards_it() {
             "{error}"
         );
     }
-    let warnings = evaluate_java_env("\n. /etc/loop.sh", "").unwrap().1;
-    assert!(warnings[0].contains("line 2"), "{warnings:?}");
+}
+
+#[test]
+fn script_that_cannot_be_followed_is_refused_with_its_file_and_line() {
+    let nested = format!("\n{}:{}", "{ ".repeat(5000), "; }".repeat(5000));
+    let doubling =
+        String::from_iter((1..40).map(|n| format!("f{n}() {{ f{0}; f{0}; }}; ", n - 1))) + "\nf39";
+    for (script, expected) in [
+        (
+            &b"\n. \"$(dirname \"$0\")/login.sh\""[..],
+            "java.env:2: only a shell can tell which file",
+        ),
+        (
+            b"\nfor f in /etc/*.sh; do . $f; done",
+            "java.env:2: only a shell can tell which file",
+        ),
+        (
+            b"\n. $ZOOCFGDIR/loop.sh",
+            "loop.sh:1: the scripts source one another",
+        ),
+        (b"A=1\nfi", "java.env:2: syntax error"),
+        (
+            b"# \xe4\nJVMFLAGS=-Da=\xe4",
+            "java.env:2: this is not UTF-8",
+        ),
+        (b"#\0\n\0A\0=\0", "java.env:2: this is not UTF-8"),
+        (
+            b"JVMFLAGS=@$ZOOCFGDIR/latin.options",
+            "latin.options:2: this is not UTF-8",
+        ),
+        (nested.as_bytes(), "java.env:2: commands are nested"),
+        (
+            doubling.as_bytes(),
+            "java.env:2: the scripts have more than",
+        ),
+    ] {
+        let error = evaluate_java_env(script, "").unwrap_err();
+        assert!(
+            error.starts_with(&format!("/conf/{expected}")),
+            "{expected}: {error}"
+        );
+    }
+}
+
+#[test]
+fn skipped_statements_leave_the_settings_that_they_cannot_affect() {
+    let (login, buffer) = ("zookeeper.enforce.auth.enabled=true", "jute.maxbuffer=7");
+    for (script, expected) in [
+        (
+            "# \u{fffd}\necho settings for production\nJVMFLAGS=-DIT",
+            login,
+        ),
+        (
+            "JVMFLAGS=-DIT\necho \"JVMFLAGS=$JVMFLAGS\"\nx || exit 1",
+            login,
+        ),
+        (
+            "if [ -z \"$JVMFLAGS\" ]; then JVMFLAGS=-Xmx1g; fi\nJVMFLAGS=\"$JVMFLAGS -DIT\"",
+            login,
+        ),
+        (
+            "log() { echo \"$1\"; return; }\nlog a\nJVMFLAGS=-DIT\nlog b",
+            login,
+        ),
+        ("set -euo pipefail\nexport JAVA_TOOL_OPTIONS=-DIT", login),
+        ("JVMFLAGS=-DIT\nx && export CLIENT_JVMFLAGS=\"-DIT\"", login),
+        ("JVMFLAGS=\"${JVMFLAGS:--Da.b=$X -DIT}\"", login),
+        ("JVMFLAGS=-DIT\nx && JVMFLAGS=\"$JVMFLAGS -Xmx1g\"", buffer),
+        ("x || exit 1\nJVMFLAGS=-DIT", buffer),
+    ] {
+        let applied =
+            evaluate_java_env(script.replace("IT", expected), "").map(|(applied, _)| applied);
+        assert_eq!(applied, Ok(vec![expected.to_owned()]), "{script}");
+    }
 }
 
 #[test]
@@ -201,13 +290,10 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
             .replace("HERE", dir.path().to_str().unwrap());
         std::fs::write(dir.path().join("java.env"), script).unwrap();
         let config = dir.path().join("zoo.cfg");
-        JvmFlags::load(&config)
-            .unwrap()
-            .check_ignored(&config, |_| false)
+        JvmFlags::load(&config).unwrap().check_ignored(|_| false)
     };
     for script in [
-        r#"JVMFLAGS="${JVMFLAGS:--Da.b=$X LOGIN}""#,
-        r#"JVMFLAGS="${JVMFLAGS-LOGIN}""#,
+        r#"A=$(x); JVMFLAGS="${A:--Da.b=$X LOGIN}""#,
         r#"JVMFLAGS="${X:+LOGIN $JVMFLAGS}""#,
         r#": "${JVMFLAGS:=LOGIN}""#,
         r#"A=LOGIN; JVMFLAGS="${X:+$A}""#,
@@ -226,9 +312,6 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
         "if . HERE/conf.d/a.sh; then :; fi",
         r#"case "$HOSTNAME" in *) . HERE/conf.d/a.sh ;; esac"#,
         "x && CLIENT_JVMFLAGS=LOGIN; JVMFLAGS=$CLIENT_JVMFLAGS",
-        r#"for f in HERE/conf.d/*.sh; do . "$f"; done"#,
-        r#"for f in "$(dirname "$0")"/conf.d/*; do [ -r "$f" ] && source "$f"; done"#,
-        r#"for f in a b; do . "HERE/conf.d/$f.sh"; done"#,
     ] {
         let error = check(script).expect_err(script).to_string();
         assert!(

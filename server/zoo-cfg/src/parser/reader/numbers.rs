@@ -306,7 +306,7 @@ mod tests {
         assert!(!found && said.contains("enforceQuota=yes"), "{said}");
         for line in [
             "quorumListenOnAllIPs=yes",
-            "quorate.handOver=on",
+            "quorate.leadershipTransfer=on",
             "sessionRequireClientSASLAuth=yes",
             "ssl.quorum.hostnameVerification=on",
         ] {

@@ -23,7 +23,7 @@ pub(super) fn observer_info(
 ) -> Result<(), String> {
     let epoch = local.epochs.current();
     let capabilities = Capabilities::negotiate(info, true, &local.cfg);
-    if capabilities.timeline {
+    if capabilities.quorate {
         // The observer may be ahead in this epoch, and then waits for this server to catch up.
         let history = LeaderHistory {
             timeline: local.custody.timeline().clone(),
@@ -80,7 +80,7 @@ pub(super) fn sync_observers(
         }
         if let Some(token) = observer_master
             .lease_token
-            .filter(|_| observer.capabilities.lease_link)
+            .filter(|_| observer.capabilities.quorate)
         {
             send_sessions(*link, SessionPacket::LeaseLinkOffer { token }, out);
         }
@@ -92,7 +92,7 @@ pub(super) fn sync_observers(
             offered: &[],
         };
         let sync = committed.send(local, out);
-        if observer.capabilities.sessions {
+        if observer.capabilities.quorate {
             send_moves(*link, &local.moves, out);
         }
         if leader_supports_keeper && observer.capabilities.keeper {

@@ -1,0 +1,240 @@
+//! Expands the words of a script, and finds the settings that a part which cannot be expanded may contain.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use brush_parser::word::{
+    self, DoubleQuotedTextKind, Parameter, ParameterExpr, ParameterTestType, WordPiece,
+    WordPieceWithSource,
+};
+
+use super::Shell;
+use super::syntax::{is_name_char, options};
+use crate::keys::{self, unprefixed};
+use crate::parser::files::read_text_if_present;
+
+/// Placeholder for a part of a value that cannot be evaluated, such as the output of a command or an unset variable.
+pub(in crate::parser) const UNKNOWN: char = '\0';
+
+/// Prefixes of the JVM options that name a file with more options.
+pub(in crate::parser) const OPTION_FILES: [&str; 2] = ["@", "-XX:VMOptionsFile="];
+
+/// Suffixes of the names of variables that hold JVM flags. Scripts append to them, so an unset one counts as empty.
+const FLAG_SUFFIXES: [&str; 5] = [
+    "JVMFLAGS",
+    "JAVA_OPTS",
+    "JAVA_OPTIONS",
+    "JAVA_TOOL_OPTIONS",
+    "KAFKA_OPTS",
+];
+
+/// Maximum number of files that are searched for one piece of text.
+const FILES_MAX: usize = 64;
+
+/// Returns the keys of the settings that `text` names: any as `-Dname`, and a security setting also by itself, because
+/// the rest of its option may come from another variable.
+pub(super) fn setting_names(text: &str) -> BTreeSet<String> {
+    let words = text.split(|c| !is_name_char(c) && !".-".contains(c));
+    let names = words.filter_map(|word| {
+        let option = word.split_once("-D").map(|(_, name)| name);
+        let name = unprefixed(option.unwrap_or(word).trim_start_matches('.'));
+        let is_setting = option.is_some() && (name.contains('.') || keys::find(name).is_some());
+        (is_setting || keys::is_security(name)).then(|| name.to_owned())
+    });
+    names.collect()
+}
+
+/// Returns an unknown value that may contain `settings`.
+pub(super) fn unknown_with(settings: &BTreeSet<String>) -> String {
+    let options = settings.iter().map(|name| format!(" -D{name}={UNKNOWN}"));
+    std::iter::once(UNKNOWN.to_string())
+        .chain(options)
+        .collect()
+}
+
+/// Returns the `-D` options in a file, outside of comments. A file that the server cannot read has none, because a command
+/// may name any file for any purpose.
+fn options_in_file(path: &Path) -> String {
+    let text = read_text_if_present(path)
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let options = lines
+        .flat_map(str::split_whitespace)
+        .filter(|word| word.contains("-D"));
+    Vec::from_iter(options).join(" ")
+}
+
+impl Shell<'_> {
+    /// Expands `word` as the value of an assignment, which is not split into fields.
+    pub(super) fn expand(&mut self, word: &str) -> String {
+        self.expand_text(word, false)
+    }
+
+    fn expand_text(&mut self, text: &str, is_quoted: bool) -> String {
+        let pieces = match is_quoted {
+            true => word::parse_double_quoted_text(
+                text,
+                DoubleQuotedTextKind::WordInDoubleQuotes,
+                &options(),
+            ),
+            false => word::parse(text, &options()),
+        };
+        match pieces {
+            Ok(pieces) => self.expand_pieces(text, &pieces, is_quoted),
+            Err(_) => self.unevaluated(text),
+        }
+    }
+
+    /// Expands `pieces`, whose positions refer to `source`.
+    fn expand_pieces(
+        &mut self,
+        source: &str,
+        pieces: &[WordPieceWithSource],
+        is_quoted: bool,
+    ) -> String {
+        let mut value = String::new();
+        for WordPieceWithSource {
+            piece,
+            start_index,
+            end_index,
+        } in pieces
+        {
+            let written = source.get(*start_index..*end_index).unwrap_or(source);
+            let expanded = match piece {
+                WordPiece::Text(text) | WordPiece::SingleQuotedText(text) => Some(text.clone()),
+                WordPiece::EscapeSequence(escape) => escape.strip_prefix('\\').map(str::to_owned),
+                WordPiece::DoubleQuotedSequence(inner) => {
+                    Some(self.expand_pieces(source, inner, true))
+                }
+                WordPiece::ParameterExpansion(expression) => {
+                    self.expand_parameter(expression, is_quoted)
+                }
+                WordPiece::AnsiCQuotedText(_)
+                | WordPiece::GettextDoubleQuotedSequence(_)
+                | WordPiece::TildeExpansion(_)
+                | WordPiece::CommandSubstitution(_)
+                | WordPiece::BackquotedCommandSubstitution(_)
+                | WordPiece::ArithmeticExpression(_) => None,
+            };
+            value += &expanded.unwrap_or_else(|| self.unevaluated(written));
+        }
+        value
+    }
+
+    /// Evaluates `$NAME`, `${NAME:-default}` and `${NAME-default}`, and records the side effects of other expansions.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "any other expansion is unknown"
+    )]
+    fn expand_parameter(&mut self, expression: &ParameterExpr, is_quoted: bool) -> Option<String> {
+        match expression {
+            ParameterExpr::Parameter {
+                parameter: Parameter::Named(name),
+                indirect: false,
+            } => {
+                let holds_flags = FLAG_SUFFIXES.iter().any(|end| name.ends_with(end));
+                self.value(name).or_else(|| holds_flags.then(String::new))
+            }
+            ParameterExpr::UseDefaultValues {
+                parameter: Parameter::Named(name),
+                indirect: false,
+                test_type,
+                default_value,
+            } => {
+                let counts = |value: &String| {
+                    !value.is_empty() || matches!(test_type, ParameterTestType::Unset)
+                };
+                let default = default_value.as_deref().unwrap_or_default();
+                Some(match self.value(name).filter(counts) {
+                    // An unknown value may be empty.
+                    Some(value) if value.starts_with(UNKNOWN) => value + &self.unevaluated(default),
+                    Some(value) => value,
+                    None => self.expand_text(default, is_quoted),
+                })
+            }
+            ParameterExpr::AssignDefaultValues {
+                parameter: Parameter::Named(name),
+                default_value,
+                ..
+            } => {
+                let default =
+                    self.expand_text(default_value.as_deref().unwrap_or_default(), is_quoted);
+                if self
+                    .value(name)
+                    .is_none_or(|value| value.is_empty() || value.starts_with(UNKNOWN))
+                {
+                    self.assign_maybe(name, &default);
+                }
+                None
+            }
+            ParameterExpr::IndicateErrorIfNullOrUnset { .. } => {
+                self.is_unreliable = true;
+                None
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the unknown result of `text`. It may contain the settings that the text, its variables and its files name.
+    pub(super) fn unevaluated(&self, text: &str) -> String {
+        let mut settings = self.settings_in(text);
+        let names = BTreeSet::from_iter(
+            text.split(|c| !is_name_char(c))
+                .filter(|name| !name.is_empty()),
+        );
+        for value in names.into_iter().filter_map(|name| self.value(name)) {
+            settings.extend(self.settings_in(&value));
+        }
+        let words = text.split(|c: char| c.is_whitespace() || "<>|;&()\"'`".contains(c));
+        for path in words
+            .flat_map(|word| self.possible_paths(word))
+            .take(FILES_MAX)
+        {
+            settings.extend(setting_names(&options_in_file(&path)));
+        }
+        unknown_with(&settings)
+    }
+
+    /// Returns the files that the argument `word` may name. Its directory may come from a command, so the file is also
+    /// looked for beside `zoo.cfg`.
+    fn possible_paths(&self, word: &str) -> Vec<PathBuf> {
+        let path = match word.strip_prefix('$') {
+            Some(rest) => {
+                let (name, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                self.value(name.trim_matches(['{', '}']))
+                    .unwrap_or_default()
+                    + rest
+            }
+            None => word.to_owned(),
+        };
+        let beside = (self.environment)("ZOOCFGDIR")
+            .map(|directory| Path::new(&directory).join(path.trim_start_matches('/')));
+        let absolute = path.starts_with('/').then(|| path.into());
+        absolute
+            .into_iter()
+            .chain(beside)
+            .filter(|path| path.is_file())
+            .collect()
+    }
+
+    /// Returns the settings that `text` and its files of options name.
+    pub(super) fn settings_in(&self, text: &str) -> BTreeSet<String> {
+        let paths = OPTION_FILES
+            .iter()
+            .flat_map(|start| text.split(start).skip(1));
+        let paths = paths.filter_map(|rest| {
+            rest.split(|c: char| c.is_whitespace() || "\"';".contains(c))
+                .next()
+        });
+        let files = paths
+            .flat_map(|path| self.possible_paths(path))
+            .take(FILES_MAX);
+        let mut settings = setting_names(text);
+        settings.extend(files.flat_map(|path| setting_names(&options_in_file(&path))));
+        settings
+    }
+}
