@@ -98,7 +98,7 @@ reasons! {
         VolumesCopied "the volumes are copies from another namespace or name" => "[make a clone](../recover/volume-snapshots.md#make-a-clone)";
         VolumesUnclear "the volumes of a deleted ensemble of this name are from different or unknown ensembles, or a clone has no copied claim" => "[delete or annotate the claims in the message](../kubernetes/uninstall.md#use-the-data-again)";
         ObjectsMissing "the StatefulSet or `zoo.cfg` is missing, and the operator may not write it" => "unset `suspend`, or correct the spec";
-        ServersOutdated "a server in any site is older than 0.4.0, so the operator changes nothing" => "run 0.4.0 everywhere first: install its operator, set any `spec.image` to that release, wait until all servers run it, and upgrade again";
+        ServersOutdated "a server in any site is older than 0.4.0, so the operator changes nothing" => "run 0.4.0 everywhere first: install its operator, set any `spec.image` to that release, wait until all servers run it, and upgrade again. If you have just changed to an old image, change back";
         InvalidSpec "the spec fails the operator's validation" => "correct the field that the message names";
         NameTaken "an object with a name that the ensemble needs has another owner, or lacks its [labels](../reference/labels.md#labels). For `NAME-connect` and `NAME-connect-N`, `Degraded` stays False, and the ensemble is managed without that object" => "rename that object, or choose another name for the ensemble";
         EarlierEnsembleLeaving "objects of a deleted ensemble of this name are still there" => "wait until Kubernetes has deleted them";

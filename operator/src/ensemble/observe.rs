@@ -37,6 +37,7 @@ use kube::{Client, ResourceExt};
 use quorate_admin::BackupPage;
 use quorate_crd::ZkEnsemble;
 
+pub(super) use self::changes::server_image;
 pub use self::containers::Fault;
 pub use self::exposure::{ClientPort, Exposure};
 use self::objects::{list, other_objects, server_sets};

@@ -11,7 +11,7 @@ use quorate_crd::{CLONE_ANNOTATION, Reason, ZkEnsemble, ZkEnsembleStatus};
 
 use self::adoption::AdoptionBlocker;
 use super::build::ensemble_selector;
-use super::observe::Observed;
+use super::observe::{Observed, ServerPod, server_image};
 use super::requeue;
 use super::validate::{InvalidSpec, ValidatedEnsemble};
 use crate::members::OLDEST_SUPPORTED;
@@ -52,15 +52,28 @@ impl Blocked {
         Self::new(Reason::EarlierEnsembleLeaving, message, requeue::DELETING)
     }
 
-    /// Waits until no server in any site is too old for this operator.
-    fn by_outdated_server(observed: &Observed) -> Option<Self> {
+    /// Waits until no server in any site is too old for this operator, unless only a reverted trial has left one.
+    fn by_outdated_server(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<Self> {
         let mut outdated =
             (observed.outdated_servers.iter()).chain(&observed.site.outdated_servers);
         let (server, version) = outdated.next()?;
+        let desired = Some(ensemble.image.as_str());
+        let proven = observed
+            .proven
+            .as_ref()
+            .and_then(|proven| server_image(proven.template.spec.as_ref()?));
+        let has_other_image =
+            |voter: &ServerPod| voter.pod == *server && voter.image.as_deref() != desired;
+        if outdated.next().is_none()
+            && proven == desired
+            && observed.voters.values().any(has_other_image)
+        {
+            return None;
+        }
         let message = format!(
             "{server} runs {version}, which is too old for this operator, so it changes nothing; run \
              {OLDEST_SUPPORTED} everywhere first: install the operator of {OLDEST_SUPPORTED}, set any spec.image to that \
-             release, and wait until all servers run it"
+             release, and wait until all servers run it. If you have just changed to this image, change back"
         );
         Some(Self::new(
             Reason::ServersOutdated,
@@ -127,7 +140,7 @@ pub(super) fn check(
             }
         };
     }
-    if let Some(blocked) = Blocked::by_outdated_server(observed) {
+    if let Some(blocked) = Blocked::by_outdated_server(ensemble, observed) {
         return Verdict::Blocked(blocked);
     }
     let status = object.status.as_ref();

@@ -108,7 +108,7 @@ async fn status_of(admin: &str) -> Result<StatusPage, String> {
         return Err(format!("{admin}: {}", terminal::escaped(why, Shape::Line)));
     }
     serde_json::from_value(answer)
-        .map_err(|e| format!("{admin}: not the status of a Quorate server: {e}"))
+        .map_err(|e| format!("{admin}: not the status of a Quorate server of 0.4.0 or newer: {e}"))
 }
 
 async fn status_of_member(id: i64, admin: &str) -> Result<StatusPage, String> {

@@ -6,7 +6,9 @@ use thiserror::Error;
 
 /// A value that has bytes of another encoding. Nothing says which one, and a guess would yield another value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("this is not UTF-8; save the file as UTF-8, for example with `iconv -f CP1252 -t UTF-8`")]
+#[error(
+    "this is not UTF-8; save the file as UTF-8, for example with `iconv -f CP1252 -t UTF-8` or `iconv -f UTF-16LE -t UTF-8`"
+)]
 pub struct NotUtf8;
 
 /// Decodes UTF-8, or UTF-16 after a byte order mark. Invalid bytes become U+FFFD, and lines end with `\n`.

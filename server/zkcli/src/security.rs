@@ -37,10 +37,14 @@ impl Security {
 }
 
 fn properties(arguments: &Arguments) -> Result<Reader, ConfigError> {
-    let mut flags = JvmFlags::load_for_client().unwrap_or_else(|error| {
-        warn!("continuing without the options of the scripts: {error}");
-        JvmFlags::from_client_variables()
-    });
+    let mut flags = match JvmFlags::load_for_client() {
+        // As for zkCli, the scripts may be readable only for the server's user.
+        Err(error @ ConfigError::Io { .. }) => {
+            warn!("continuing without the options of the scripts: {error}");
+            JvmFlags::from_client_variables()
+        }
+        loaded => loaded?,
+    };
     if let Some(file) = &arguments.client_configuration {
         flags.add_client_configuration(&read_properties(file)?);
     }
@@ -56,7 +60,10 @@ fn tls_from(properties: &Reader) -> Result<Option<Tls>, Box<dyn std::error::Erro
 
 fn login(arguments: &Arguments, properties: &Reader) -> Result<Option<Login>, String> {
     let password = match (&arguments.sasl_user, &arguments.sasl_password_file) {
-        (None, None) => return Ok(from_jaas(properties)),
+        (None, None) => {
+            client_login::check(properties).map_err(|error| error.to_string())?;
+            return Ok(from_jaas(properties));
+        }
         (None, Some(_)) => return Err("--sasl-password-file needs --sasl-user".to_owned()),
         (Some(_), Some(file)) => read_password(file)?,
         (Some(_), None) => std::env::var(PASSWORD_VARIABLE).map_err(|_| {

@@ -81,14 +81,21 @@ pub(super) fn known_settings(set: &StatefulSet) -> KnownSettings {
     })
 }
 
+/// Returns the image of the server container.
+pub(in crate::ensemble) fn server_image(spec: &PodSpec) -> Option<&str> {
+    let mut containers = spec.containers.iter();
+    containers
+        .find(|c| c.name == SERVER_CONTAINER)?
+        .image
+        .as_deref()
+}
+
 /// Returns the server image of the pod and that of the template, if they differ.
 fn images<'a>(pod: &'a Pod, template: &'a PodTemplateSpec) -> Option<(&'a str, &'a str)> {
-    let image = |spec: &'a PodSpec| {
-        let mut containers = spec.containers.iter();
-        let server = containers.find(|c| c.name == SERVER_CONTAINER)?;
-        server.image.as_deref()
-    };
-    let (was, is) = (image(pod.spec.as_ref()?)?, image(template.spec.as_ref()?)?);
+    let (was, is) = (
+        server_image(pod.spec.as_ref()?)?,
+        server_image(template.spec.as_ref()?)?,
+    );
     (was != is).then_some((was, is))
 }
 

@@ -32,6 +32,8 @@ pub struct ServerPod {
     pub addresses: Addresses,
     /// The StatefulSet revision that the pod was created from (`controller-revision-hash`).
     pub revision: Option<String>,
+    /// The image of the server container.
+    pub image: Option<String>,
     /// Creation time of the pod.
     pub created: Option<Timestamp>,
     /// The time at which the pod became ready; `None` if it is not ready.
@@ -152,6 +154,11 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
             .filter_map(|(index, key)| (label(key)? == "true").then_some(index))
             .collect(),
         revision: label("controller-revision-hash"),
+        image: pod
+            .spec
+            .as_ref()
+            .and_then(super::server_image)
+            .map(str::to_owned),
         created,
         ready_since: changed.filter(|_| is_ready),
         unready_since: changed.or(created).filter(|_| !is_ready),

@@ -3,7 +3,7 @@
 //! - A voter that is down may be restarted without waiting for a quorum, because the quorum does not depend on it. This
 //!   is also how reverting a bad spec repairs the ensemble.
 //! - A voter that follows but is unready may never become ready with its old template. It is restarted once all other
-//!   voters are healthy.
+//!   voters are healthy. So is one whose release is too old to report to this operator.
 //! - Any other voter is restarted only after the observers, and only when all voters are in sync and have been ready
 //!   for `STABILIZATION_S`. Followers go before the leader, which transfers leadership when it is stopped.
 //! - A voter that lags and does not catch up goes before those. If it lags with the new spec too, the rollout waits.
@@ -211,8 +211,10 @@ pub(super) fn choose(
         }
         return Ok(restart(absent, RestartReason::OutdatedAndAbsent));
     }
-    let is_unready =
-        |(id, voter): &&(u8, &ServerPod)| voter.ready_since.is_none() && present.contains(id);
+    let is_unready = |(id, voter): &&(u8, &ServerPod)| {
+        voter.ready_since.is_none() && present.contains(id)
+            || observed.outdated_servers.contains_key(&voter.pod)
+    };
     let unready = || outdated.iter().filter(is_unready);
     let leader = quorum.leader().or_else(|| reported_leader(observed));
     if let Some((next, why)) = next_of(unready(), quorum, leader) {

@@ -111,3 +111,28 @@ async fn operator_that_meets_an_outdated_server_names_the_step_and_changes_nothi
     assert_eq!(condition(&world, "Ready")[0], "True");
     assert_eq!(world.zab().journal.violation, None);
 }
+
+#[tokio::test]
+async fn mistaken_change_to_an_outdated_image_reaches_one_voter_and_can_be_reverted() {
+    const OUTDATED: &str = "registry.example/quorate:0";
+    let world = made().await;
+    (world.cluster().outdated_images).insert(OUTDATED.to_owned(), "0.3.0".to_owned());
+    let (before, running) = (
+        uids(&world),
+        operator(&world, "quorate-operator", BEFORE).await,
+    );
+    for (image, is_degraded) in [(OUTDATED, true), (BEFORE, false)] {
+        let name = |object: &mut serde_json::Value| object["spec"]["image"] = json!(image);
+        world.cluster().store.change("zkensembles", NAME, name);
+        work(&world, &[&running], ROUNDS).await;
+        assert_eq!(
+            condition(&world, "Degraded")[1] == "ServersOutdated",
+            is_degraded
+        );
+        assert_eq!(before.intersection(&uids(&world)).count(), 2);
+    }
+    let degraded = condition(&world, "Degraded");
+    assert_eq!(degraded[0], "False", "{degraded:?}");
+    assert_eq!(condition(&world, "Ready")[0], "True");
+    assert_eq!(world.zab().journal.violation, None);
+}

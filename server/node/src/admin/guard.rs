@@ -70,12 +70,15 @@ pub(super) async fn enforce(
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let login = audit::login(&parts.headers);
-    let admitted = guard.admit(from, &parts).await.and_then(|identities| {
-        guard.route.parameters.check(&parts, &body)?;
-        Ok(identities)
-    });
-    let response = match admitted {
-        Ok(identities) => {
+    let admitted = async {
+        let identities = guard.admit(from, &parts).await?;
+        Ok((
+            identities,
+            guard.route.parameters.check(&parts, body).await?,
+        ))
+    };
+    let response = match admitted.await {
+        Ok((identities, body)) => {
             parts.extensions.insert(identities);
             next.run(Request::from_parts(parts, body)).await
         }

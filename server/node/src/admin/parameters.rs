@@ -3,7 +3,7 @@
 //!
 //! A route reads its parameters from one place, into a type that denies unknown fields. The other place must be empty.
 
-use axum::body::{Body, HttpBody};
+use axum::body::{Body, to_bytes};
 use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
@@ -24,22 +24,24 @@ pub(super) enum ParameterSource {
 }
 
 impl ParameterSource {
-    /// Rejects a `POST` with a query or a body that the route would not read.
-    pub(super) fn check(self, request: &Parts, body: &Body) -> Result<(), RequestRejection> {
+    /// Rejects a `POST` with a query or a body that the route would not read. Returns the body for the route.
+    pub(super) async fn check(self, request: &Parts, body: Body) -> Result<Body, RequestRejection> {
         let has_query = request.uri.query().is_some_and(|query| !query.is_empty());
-        let has_body = !body.is_end_stream();
         let why = match self {
-            _ if request.method != Method::POST => return Ok(()),
-            Self::None if has_query || has_body => {
-                "this route has no parameters; send it without a query and a body"
-            }
-            Self::Query if has_body => {
-                "this route reads no body; put its parameters into the URL, after a ?"
-            }
+            _ if request.method != Method::POST => return Ok(body),
             Self::Body if has_query => {
                 "this route reads no query; put its parameters into the JSON body"
             }
-            Self::None | Self::Query | Self::Body | Self::Unchecked => return Ok(()),
+            Self::Body | Self::Unchecked => return Ok(body),
+            // Only reading a chunked body shows whether it is empty.
+            Self::None | Self::Query => match (self, to_bytes(body, 0).await) {
+                (Self::Query, Ok(_)) => return Ok(Body::empty()),
+                (Self::Query, Err(_)) => {
+                    "this route reads no body; put its parameters into the URL, after a ?"
+                }
+                (_, Ok(_)) if !has_query => return Ok(Body::empty()),
+                _ => "this route has no parameters; send it without a query and a body",
+            },
         };
         Err(RequestRejection::new(StatusCode::BAD_REQUEST, why))
     }

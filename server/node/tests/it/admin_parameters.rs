@@ -1,5 +1,8 @@
 //! Tests that a `POST` below `/v1` never runs without one of its parameters.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use quorate_server::admin::ROUTES;
 use quorate_testkit::plain_http;
 
@@ -91,5 +94,20 @@ fn request_for_another_process_is_refused() {
                 "{target}: {answer}"
             );
         }
+    }
+}
+
+#[test]
+fn empty_chunked_body_counts_as_none() {
+    let (server, _dir) = standalone("quorate.admin.trustLoopback=true\n");
+    for (chunks, status) in [("", "200"), ("1\r\nx\r\n", "400")] {
+        let mut stream = TcpStream::connect(&server.admin).unwrap();
+        let head = "Host: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked";
+        let request =
+            format!("POST /v1/log/level?level=info HTTP/1.1\r\n{head}\r\n\r\n{chunks}0\r\n\r\n");
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        assert_eq!(answer.split(' ').nth(1), Some(status), "{answer}");
     }
 }

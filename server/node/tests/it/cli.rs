@@ -343,6 +343,45 @@ fn tls_settings_of_zkcli_apply_from_the_variable_and_from_the_file() {
 }
 
 #[test]
+fn client_does_not_connect_without_the_login_or_tls_that_its_script_may_set() {
+    let (server, dir) = standalone("");
+    let run = |script: &str, options: &str| {
+        std::fs::write(dir.path().join("java.env"), script).unwrap();
+        let mut command = quorate();
+        command
+            .current_dir(dir.path())
+            .env("ZOOCFGDIR", ".")
+            .env("CLIENT_JVMFLAGS", options);
+        let output = command
+            .args(["cli", "-server", &server.client, "whoami"])
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    for key in [
+        "java.security.auth.login.config",
+        "zookeeper.sasl.client",
+        "zookeeper.client.secure",
+    ] {
+        let script = format!(". $ZOOCFGDIR/optional.sh\nx && CLIENT_JVMFLAGS=-D{key}=true");
+        let (code, errors) = run(&script, "");
+        assert!(
+            code == Some(1) && errors.contains("java.env:2: only a shell"),
+            "{key}: {errors}"
+        );
+        assert_eq!(run(&script, &format!("-D{key}=")).0, Some(0), "{key}");
+    }
+    let (code, errors) = run("CLIENT_JVMFLAGS=-Dzookeeper.client.secure=true\nfi", "");
+    assert!(
+        code == Some(1) && errors.contains("java.env:2: syntax error"),
+        "{errors}"
+    );
+}
+
+#[test]
 fn common_mistakes_get_a_hint_on_a_terminal_and_zkclis_output_in_a_pipe() {
     let (server, _dir) = standalone("");
     cli(&server, &["create", "-p", "/a/b/c", "x"], "");

@@ -2,8 +2,18 @@
 
 use zk_wire::Secret;
 
+use super::auth::JAAS_KEY;
 use super::files::read_text;
 use super::{ConfigError, Reader, jaas};
+
+/// Checks that the scripts leave no doubt about the login.
+///
+/// # Errors
+/// Fails if only a shell could tell whether or how the client logs in.
+pub fn check(r: &Reader) -> Result<(), ConfigError> {
+    r.flags
+        .check_client_keys(|key| [JAAS_KEY, "sasl.client", "sasl.clientconfig"].contains(&key))
+}
 
 /// Returns the DIGEST-MD5 user and password, or `None` if the properties configure no login or turn it off.
 ///

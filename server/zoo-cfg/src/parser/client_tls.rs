@@ -26,17 +26,15 @@ pub struct ClientTlsSettings {
 /// Fails if a value is invalid or no trust store is set.
 pub fn read(r: &Reader) -> Result<Option<ClientTlsSettings>, ConfigError> {
     const SWITCH: &str = "client.secure";
-    if r.raw(SWITCH).is_none() && r.flags.is_unevaluated(SWITCH) {
-        return Err(r.contradiction(
-            "-Dzookeeper.client.secure depends on a command, a condition or an unknown variable; set it in the variable CLIENT_JVMFLAGS",
-        ));
-    }
+    r.flags.check_client_keys(|key| key == SWITCH)?;
     if !r
         .raw(SWITCH)
         .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     {
         return Ok(None);
     }
+    r.flags
+        .check_client_keys(|key| key.starts_with("ssl.") && !key.starts_with("ssl.quorum."))?;
     let Some(trust_store) = store(r, "ssl.trustStore")? else {
         let why = "no CA is trusted, and Java's own list is not read; set zookeeper.ssl.trustStore.location";
         return Err(r.invalid(SWITCH, why));

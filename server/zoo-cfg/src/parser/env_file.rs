@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use brush_parser::ast::{CompoundListItem, SourceLocation, Word};
 
-use self::expansion::setting_names;
+use self::expansion::{matching_paths, setting_names};
 use self::skipped::Step;
 use self::syntax::{Export, Plain, Scalar};
 use super::error::ConfigError;
@@ -34,6 +34,9 @@ const SOURCE_DEPTH_MAX: usize = 16;
 
 /// Maximum number of commands that are examined. Functions and sourced scripts can multiply those of a short script.
 const COMMANDS_MAX: usize = 20_000;
+
+const NAME_THE_FILE: &str = "and that file may have security settings; name each file by its absolute path or by one that begins \
+                             with $ZOOCFGDIR, or remove this statement";
 
 /// The position of a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,13 +66,16 @@ pub(super) struct Shell<'a> {
     is_unreliable: bool,
     /// Whether `set -e` makes the shell exit if a command fails.
     exits_on_error: bool,
-    source_depth: usize,
+    /// The statements that source the current script, outermost first.
+    callers: Vec<Location>,
     commands: usize,
     skipped: Vec<Location>,
     /// The settings that are in doubt whichever variables reach the program.
     doubts: BTreeSet<String>,
     /// The statement that first put each setting in doubt.
     causes: BTreeMap<String, Location>,
+    /// The first statement that names a file of options whose path is unknown.
+    unknown_option_file: Option<Location>,
 }
 
 impl<'a> Shell<'a> {
@@ -89,11 +95,12 @@ impl<'a> Shell<'a> {
             may_have_returned: false,
             is_unreliable: false,
             exits_on_error: false,
-            source_depth: 0,
+            callers: Vec::new(),
             commands: 0,
             skipped: Vec::new(),
             doubts: BTreeSet::new(),
             causes: BTreeMap::new(),
+            unknown_option_file: None,
         }
     }
 
@@ -143,6 +150,15 @@ impl<'a> Shell<'a> {
             (name, cause)
         };
         carried.chain(self.doubts.clone()).map(with_cause).collect()
+    }
+
+    /// Returns the error for a file of options whose path is unknown.
+    pub(super) fn unknown_option_file(&self) -> ConfigError {
+        let why = format!(
+            "only a shell can tell which file of options this statement names, {NAME_THE_FILE}"
+        );
+        let cause = self.unknown_option_file.as_ref().unwrap_or(&self.location);
+        ConfigError::line(&cause.path, cause.line, why)
     }
 
     /// Returns whether the file exists. Unless it `is_certain` that a shell runs the file, all statements are skipped.
@@ -254,6 +270,14 @@ impl<'a> Shell<'a> {
             value = expansion::unknown_with(&self.settings_in(&value));
         }
         self.record_cause(doubts_in(&value));
+        let names_file = |word: &str| OPTION_FILES.iter().any(|start| word.starts_with(start));
+        if value
+            .split_whitespace()
+            .any(|word| names_file(word) && word.contains(UNKNOWN))
+        {
+            self.unknown_option_file
+                .get_or_insert_with(|| self.location.clone());
+        }
         self.assigned.insert(name.to_owned(), (self.script, value));
     }
 
@@ -283,29 +307,39 @@ impl<'a> Shell<'a> {
     /// Evaluates the script that the argument of `.` names.
     fn source(&mut self, argument: Option<&Word>, is_certain: bool) -> Result<(), ConfigError> {
         let path = argument.map(|word| self.expand(&word.value));
-        let is_known =
-            |path: &String| path.starts_with('/') && !path.contains([UNKNOWN, '*', '?', '[']);
-        let Some(path) = path.filter(is_known) else {
-            return Err(self.error(
-                "only a shell can tell which file this statement sources, and that file may have security settings; write its \
-                 absolute path, or one that begins with $ZOOCFGDIR",
-            ));
+        let is_known = |path: &String| path.starts_with('/') && !path.contains([UNKNOWN, '{']);
+        let Some(pattern) = path.filter(is_known) else {
+            return Err(self.unknown_file());
         };
-        if self.source_depth == SOURCE_DEPTH_MAX {
+        if self.callers.len() == SOURCE_DEPTH_MAX {
             return Err(
                 self.error("the scripts source one another in a circle; remove this statement")
             );
         }
         let caller = self.location.clone();
-        self.source_depth += 1;
-        let exists = self.run_file(Path::new(&path), is_certain)?;
-        self.source_depth -= 1;
-        if is_certain && !exists {
-            self.is_unreliable |= self.exits_on_error;
-            self.skipped.push(caller.clone());
+        self.callers.push(caller.clone());
+        for path in matching_paths(&pattern) {
+            self.count_command()?;
+            let is_certain = is_certain && path == pattern;
+            if !self.run_file(Path::new(&path), is_certain)? && is_certain {
+                self.is_unreliable |= self.exits_on_error;
+                self.skipped.push(caller.clone());
+            }
         }
+        self.callers.pop();
         self.location = caller;
         Ok(())
+    }
+
+    /// Returns the error for a file with an unknown path. It names the top-level script, because others belong to the system.
+    fn unknown_file(&self) -> ConfigError {
+        let Location { path, line } = &self.location;
+        let (own, reader) = match self.callers.first() {
+            Some(own) => (own, format!("line {line} of {}", path.display())),
+            None => (&self.location, "this statement".to_owned()),
+        };
+        let why = format!("only a shell can tell which file {reader} sources, {NAME_THE_FILE}");
+        ConfigError::line(&own.path, own.line, why)
     }
 
     fn count_command(&mut self) -> Result<(), ConfigError> {

@@ -133,9 +133,10 @@ impl JvmFlags {
     /// # Errors
     /// Fails if one of the scripts exists but cannot be read or parsed.
     pub fn load_for_client() -> Result<Self, ConfigError> {
-        let directory = std::env::var_os("ZOOCFGDIR");
+        let directory =
+            std::env::var_os("ZOOCFGDIR").and_then(|path| std::path::absolute(path).ok());
         let variables = (&CLIENT_VARIABLES[..], "SERVER_JVMFLAGS");
-        Self::load_from(directory.as_deref().map(Path::new), variables, |name| {
+        Self::load_from(directory.as_deref(), variables, |name| {
             std::env::var(name).ok()
         })
     }
@@ -208,9 +209,11 @@ impl JvmFlags {
         // A file of options that exists and cannot be read may have security settings.
         let mut failure = None;
         let read = &mut |path: &Path| {
-            read_option_file(path)
-                .map_err(|error| failure = Some(error))
-                .ok()?
+            let options = match path.to_string_lossy().contains(UNKNOWN) {
+                true => Err(shell.unknown_option_file()),
+                false => read_option_file(path),
+            };
+            options.map_err(|error| failure = Some(error)).ok()?
         };
         flags.add_variables(&shell, variables, &look_up, read);
         failure.map_or(Ok(flags), Err)
@@ -222,9 +225,27 @@ impl JvmFlags {
         Self::of_variables(&SERVER_VARIABLES, &look_up, &mut |_| None)
     }
 
-    /// Whether a script may define the key `name` in a way that only a shell could evaluate.
-    pub(super) fn is_unevaluated(&self, name: &str) -> bool {
-        self.doubts.contains_key(name)
+    /// Fails if zkCli's scripts put a key in doubt that `is_needed`, and no other source defines it.
+    pub(super) fn check_client_keys(
+        &self,
+        is_needed: impl Fn(&str) -> bool,
+    ) -> Result<(), ConfigError> {
+        let is_defined = |key| {
+            self.definitions
+                .iter()
+                .any(|flag| unprefixed(&flag.name) == key)
+        };
+        let mut doubts = self.doubts.iter();
+        match doubts.find(|(key, _)| is_needed(key) && !is_defined(key.as_str())) {
+            Some((key, Location { path, line })) => {
+                let why = format!(
+                    "{}; define it in the environment variable CLIENT_JVMFLAGS",
+                    in_doubt(key)
+                );
+                Err(ConfigError::line(path, *line, why))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Returns the value of the last definition of the property `name`.
@@ -287,7 +308,7 @@ impl JvmFlags {
         for word in options {
             if word.starts_with(UNKNOWN) {
                 let warning = format!(
-                    "{variable}: the options that a command or an unknown variable supplies are ignored; write them out"
+                    "{variable}: the options that depend on a command, a condition or an unknown variable are ignored; write them out"
                 );
                 if !self.warnings.contains(&warning) {
                     self.warnings.push(warning);
@@ -341,8 +362,8 @@ impl JvmFlags {
             self.doubts.iter().filter(|(key, _)| !is_in_config(key))
         {
             let why = format!(
-                "only a shell can tell the value of {key}, because of a command, a condition or an unknown variable in or before \
-                 this statement; set {key} in zoo.cfg, or write {key}= there to use the default"
+                "{}; set {key} in zoo.cfg, or write {key}= there to use the default",
+                in_doubt(key)
             );
             if is_security(key) {
                 return Err(ConfigError::line(path, *line, why));
@@ -357,6 +378,13 @@ impl JvmFlags {
         }
         Ok(warnings)
     }
+}
+
+fn in_doubt(key: &str) -> String {
+    format!(
+        "only a shell can tell the value of {key}, because of a command, a condition or an unknown variable in or before this \
+         statement"
+    )
 }
 
 /// Reads the options in the file at `path`, if it exists.

@@ -9,7 +9,8 @@ use brush_parser::word::{
 };
 
 use super::Shell;
-use super::syntax::{is_name_char, options};
+use super::skipped::commands;
+use super::syntax::{is_name_char, names_in, options};
 use crate::keys::{self, unprefixed};
 use crate::parser::files::read_text_if_present;
 
@@ -50,6 +51,19 @@ pub(super) fn unknown_with(settings: &BTreeSet<String>) -> String {
     std::iter::once(UNKNOWN.to_string())
         .chain(options)
         .collect()
+}
+
+/// Returns the paths that match the absolute `pattern`, or else the pattern itself, as a shell does.
+pub(super) fn matching_paths(pattern: &str) -> Vec<String> {
+    let matches = glob::glob(pattern)
+        .ok()
+        .filter(|_| pattern.starts_with('/'));
+    let paths = matches.into_iter().flatten().flatten();
+    let paths = Vec::from_iter(paths.map(|path| path.to_string_lossy().into_owned()));
+    match paths.is_empty() {
+        true => vec![pattern.to_owned()],
+        false => paths,
+    }
 }
 
 /// Returns the `-D` options in a file, outside of comments. A file that the server cannot read has none, because a command
@@ -179,13 +193,12 @@ impl Shell<'_> {
         }
     }
 
-    /// Returns the unknown result of `text`. It may contain the settings that the text, its variables and its files name.
+    /// Returns the unknown result of `text`. It may contain the settings that the text, its functions, its variables and its
+    /// files name.
     pub(super) fn unevaluated(&self, text: &str) -> String {
+        let text = &self.with_functions(text);
         let mut settings = self.settings_in(text);
-        let names = BTreeSet::from_iter(
-            text.split(|c| !is_name_char(c))
-                .filter(|name| !name.is_empty()),
-        );
+        let names = BTreeSet::from_iter(names_in(text));
         for value in names.into_iter().filter_map(|name| self.value(name)) {
             settings.extend(self.settings_in(&value));
         }
@@ -199,24 +212,50 @@ impl Shell<'_> {
         unknown_with(&settings)
     }
 
-    /// Returns the files that the argument `word` may name. Its directory may come from a command, so the file is also
-    /// looked for beside `zoo.cfg`.
-    fn possible_paths(&self, word: &str) -> Vec<PathBuf> {
-        let path = match word.strip_prefix('$') {
-            Some(rest) => {
-                let (name, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-                self.value(name.trim_matches(['{', '}']))
-                    .unwrap_or_default()
-                    + rest
+    /// Returns `text` followed by the commands of the functions that it may call, directly or not.
+    fn with_functions(&self, text: &str) -> String {
+        let (mut pending, mut called) = (vec![text.to_owned()], BTreeSet::new());
+        let mut all = String::new();
+        while let Some(part) = pending.pop() {
+            for (name, body) in
+                names_in(&part).filter_map(|name| self.functions.get_key_value(name))
+            {
+                if called.insert(name) {
+                    pending.extend(commands(body).iter().map(ToString::to_string));
+                }
             }
-            None => word.to_owned(),
-        };
+            all += &(part + "\n");
+        }
+        all
+    }
+
+    /// Returns the files that the argument `word` may name. An unknown variable matches any part of a name. The directory
+    /// may come from a command, so the file is also looked for beside `zoo.cfg`.
+    fn possible_paths(&self, word: &str) -> Vec<PathBuf> {
+        let mut parts = word.split('$');
+        let mut pattern = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, rest) = match part.strip_prefix('{') {
+                Some(braced) => braced.split_once('}').unwrap_or((braced, "")),
+                None => part.split_at(part.find(|c| !is_name_char(c)).unwrap_or(part.len())),
+            };
+            match self.value(name).filter(|value| !value.contains(UNKNOWN)) {
+                Some(value) => pattern += &value,
+                None if pattern.is_empty() || pattern.ends_with('*') => {}
+                None => pattern.push('*'),
+            }
+            pattern += rest;
+        }
+        // A bare `*` is more often a multiplication than a list of files.
         let beside = (self.environment)("ZOOCFGDIR")
-            .map(|directory| Path::new(&directory).join(path.trim_start_matches('/')));
-        let absolute = path.starts_with('/').then(|| path.into());
-        absolute
-            .into_iter()
-            .chain(beside)
+            .filter(|_| pattern.contains(is_name_char))
+            .map(|directory| format!("{directory}/{pattern}"));
+        let absolute =
+            (pattern.starts_with('/') && pattern.contains(is_name_char)).then_some(pattern);
+        let patterns = absolute.iter().chain(&beside);
+        let paths = patterns.flat_map(|pattern| matching_paths(pattern));
+        paths
+            .map(PathBuf::from)
             .filter(|path| path.is_file())
             .collect()
     }

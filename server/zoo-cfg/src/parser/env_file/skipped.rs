@@ -3,6 +3,8 @@
 //! Its conditions and loops are ignored: each of its commands may or may not run. A setting is in doubt if the statement
 //! names it, may change a variable that carries it, or may end the script before it is assigned.
 
+use std::collections::BTreeSet;
+
 use brush_parser::ast::{
     Assignment, AssignmentName, Command, CommandPrefixOrSuffixItem as Item, CompoundCommand,
     CompoundList, CompoundListItem, IoFileRedirectKind, IoRedirect, RedirectList, SimpleCommand,
@@ -10,16 +12,18 @@ use brush_parser::ast::{
 };
 
 use super::Shell;
-use super::expansion::UNKNOWN;
-use super::syntax::{Scalar, is_name_char, items};
+use super::expansion::{UNKNOWN, matching_paths};
+use super::syntax::{Scalar, is_name_char, is_variable_name, items, names_in};
 use crate::parser::error::ConfigError;
 
 /// One possible action of a skipped statement.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Run(SimpleCommand),
-    /// A loop or an arithmetic command sets the variables in the first text to something made from the second.
-    Set(String, String),
+    /// An arithmetic expression, which may set each of its variables.
+    Compute(String),
+    /// A `for` loop with its variable, its values and its body.
+    For(String, Vec<Word>, Vec<Step>),
     Define(String, Vec<Step>),
 }
 
@@ -85,30 +89,37 @@ impl Steps {
                 self.add_lists([&clause.0, &clause.1.list]);
             }
             CompoundCommand::ForClause(clause) => {
-                let values = Vec::from_iter(
-                    clause
-                        .values
-                        .iter()
-                        .flatten()
-                        .map(|word| word.value.as_str()),
-                );
-                self.steps
-                    .push(Step::Set(clause.variable_name.clone(), values.join(" ")));
+                let start = self.steps.len();
                 self.add_lists([&clause.body.list]);
+                let body = self.steps.split_off(start);
+                let values = clause.values.clone();
+                let values = values.unwrap_or_else(|| vec![Word::new("$@")]);
+                self.steps
+                    .push(Step::For(clause.variable_name.clone(), values, body));
             }
             CompoundCommand::ArithmeticForClause(clause) => {
                 let parts = clause.initializer.iter().chain(&clause.updater);
                 self.steps
-                    .extend(parts.map(|part| Step::Set(part.value.clone(), String::new())));
+                    .extend(parts.map(|part| Step::Compute(part.value.clone())));
                 self.add_lists([&clause.body.list]);
             }
-            CompoundCommand::Arithmetic(command) => self
-                .steps
-                .push(Step::Set(command.expr.value.clone(), String::new())),
+            CompoundCommand::Arithmetic(command) => {
+                self.steps.push(Step::Compute(command.expr.value.clone()))
+            }
             CompoundCommand::Coprocess(coprocess) => self.add_command(&coprocess.body),
             CompoundCommand::ExtendedTest(_) => {}
         }
     }
+}
+
+/// Returns the simple commands that `steps` run directly or in loops.
+pub(super) fn commands(steps: &[Step]) -> Vec<&SimpleCommand> {
+    let nested = steps.iter().flat_map(|step| match step {
+        Step::Run(command) => vec![command],
+        Step::For(.., body) => commands(body),
+        Step::Compute(_) | Step::Define(..) => Vec::new(),
+    });
+    nested.collect()
 }
 
 fn variable_of(assignment: &Assignment) -> &str {
@@ -130,8 +141,7 @@ impl Shell<'_> {
         let mut flattened = Steps::default();
         flattened.add_statement(statement);
         let mut text = statement.to_string();
-        for step in &flattened.steps {
-            let Step::Run(command) = step else { continue };
+        for command in commands(&flattened.steps) {
             let (prefix, suffix) = items(command);
             for item in prefix.iter().chain(suffix) {
                 if let Item::AssignmentWord(assignment, word) = item
@@ -150,9 +160,41 @@ impl Shell<'_> {
             self.count_command()?;
             match step {
                 Step::Run(command) => self.skip_command(command)?,
-                Step::Set(variables, text) => self.overwrite(variables, &self.unevaluated(text)),
+                Step::Compute(expression) => self.overwrite(expression, &UNKNOWN.to_string()),
+                Step::For(variable, values, body) => self.skip_loop(variable, values, body)?,
                 Step::Define(name, body) => drop(self.functions.insert(name.clone(), body.clone())),
             }
+        }
+        Ok(())
+    }
+
+    /// Examines `body` with each value that `variable` may have, so that the files of a pattern are known.
+    fn skip_loop(
+        &mut self,
+        variable: &str,
+        words: &[Word],
+        body: &[Step],
+    ) -> Result<(), ConfigError> {
+        let mut values = BTreeSet::new();
+        for word in words {
+            let value = self.expand(&word.value);
+            // Quotes decide whether the value is split, so both results count.
+            let fields = value
+                .split_whitespace()
+                .filter(|_| !value.contains(UNKNOWN));
+            values.extend(fields.chain([value.as_str()]).flat_map(matching_paths));
+        }
+        for value in values {
+            let before = self
+                .assigned
+                .insert(variable.to_owned(), (self.script, value));
+            self.count_command()?;
+            self.skip_steps(body)?;
+            let after = self.value(variable).unwrap_or_default();
+            self.assigned.remove(variable);
+            self.assigned
+                .extend(before.map(|before| (variable.to_owned(), before)));
+            self.assign_maybe(variable, &after);
         }
         Ok(())
     }
@@ -196,6 +238,10 @@ impl Shell<'_> {
                 self.skip_declaration(name != "export", suffix, values)
             }
             "printf" if !has_option('v') => {}
+            "unset"
+                if values
+                    .iter()
+                    .all(|name| is_variable_name(name) && self.value(name).is_none()) => {}
             "unset" | "read" | "mapfile" | "readarray" | "getopts" | "let" | "printf" => {
                 self.skip_input(suffix, values)
             }
@@ -289,10 +335,7 @@ impl Shell<'_> {
 
     /// Records that each variable in the text `variables` may be set to `value`.
     fn overwrite(&mut self, variables: &str, value: &str) {
-        for name in variables
-            .split(|c| !is_name_char(c))
-            .filter(|name| !name.is_empty())
-        {
+        for name in names_in(variables) {
             self.assign_maybe(name, value);
         }
     }

@@ -7,13 +7,18 @@ use brush_parser::ast::{
     Assignment, AssignmentName, AssignmentValue, Command, CommandPrefixOrSuffixItem as Item,
     CompoundListItem, SeparatorOperator, SimpleCommand, Word,
 };
-use brush_parser::{ParseError, Parser, ParserOptions};
+use brush_parser::{ParseError, Parser, ParserOptions, Token};
 use zk_wire::text_file::check_text;
 
 use crate::parser::error::ConfigError;
 
 /// Maximum nesting of compound commands. The parser is recursive, so this bounds its stack.
 const NESTING_MAX: usize = 32;
+
+/// The reserved words that a command follows.
+const BEFORE_COMMAND: [&str; 11] = [
+    "{", "!", "if", "then", "elif", "else", "while", "until", "do", "time", "coproc",
+];
 
 /// Returns the options for bash's syntax.
 pub(super) fn options() -> ParserOptions {
@@ -26,7 +31,7 @@ pub(super) fn options() -> ParserOptions {
 /// Returns the top-level statements of the script `text`, which was read from `path`.
 pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<CompoundListItem>, ConfigError> {
     // Comments yield no tokens, so they may have any encoding. The parser below reports a failure of the tokenizer.
-    let mut depth = 0_usize;
+    let (mut depth, mut starts_command) = (0_usize, true);
     for token in brush_parser::uncached_tokenize_str(text, &options().tokenizer_options())
         .iter()
         .flatten()
@@ -34,10 +39,12 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<CompoundListItem>, Co
         let (word, line) = (token.to_str(), token.location().start.line);
         check_text(word).map_err(|error| ConfigError::line(path, line, error))?;
         match word {
-            "(" | "{" | "if" | "case" | "do" => depth += 1,
+            "(" | "{" => depth += 1,
+            "if" | "case" | "for" | "while" | "until" if starts_command => depth += 1,
             ")" | "}" | "fi" | "esac" | "done" => depth = depth.saturating_sub(1),
             _ => {}
         }
+        starts_command = matches!(token, Token::Operator(..)) || BEFORE_COMMAND.contains(&word);
         if depth > NESTING_MAX {
             let why =
                 format!("commands are nested more than {NESTING_MAX} deep; simplify the script");
@@ -58,7 +65,9 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<CompoundListItem>, Co
         ConfigError::line(
             path,
             line,
-            format!("{error}; correct the script, and check it with bash -n"),
+            format!(
+                "{error}; correct the script, or simplify this statement if bash -n accepts it"
+            ),
         )
     })?;
     Ok(program
@@ -70,6 +79,12 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<CompoundListItem>, Co
 
 pub(super) fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
+}
+
+/// Returns the parts of `text` that may name a variable or a function.
+pub(super) fn names_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c| !is_name_char(c))
+        .filter(|name| !name.is_empty())
 }
 
 pub(super) fn is_variable_name(text: &str) -> bool {

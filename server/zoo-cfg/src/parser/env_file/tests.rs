@@ -37,6 +37,7 @@ const OTHER: &[&str] = &[
     "{\nBODY\n}",
     "case $HOME in /*) BODY\n;; *) BODY\n;; esac",
     "for VAR in WORD WORD; do\nBODY\ndone",
+    "for file in \"$ZOOCFGDIR\"/m*.sh; do . \"$file\"; done",
     "while false; do\nBODY\ndone",
     ": <<'END'\nVAR=WORD\nEND",
     "cat <<-END >/dev/null\n\tunset VAR\n\tEND",
@@ -75,6 +76,7 @@ const UNKNOWN_WORDS: &[&str] = &[
     "\"$(echo OPTION) OPTION\"",
     "`echo \"$VAR\"`",
     "\"$VAR $(cat \"$ZOOCFGDIR/options\")\"",
+    "\"$(cat \"$ZOOCFGDIR\"/opt*)\"",
     "$'OPTION\\tOPTION'",
 ];
 
@@ -195,7 +197,8 @@ fn applied_settings_equal_those_that_bash_exports_or_the_server_refuses_to_start
         };
         let (script, more) = (
             generator.script(4),
-            generator.script(2).replace(". \"$ZOOCFGDIR/more.sh\"", ":"),
+            (generator.script(2).replace(". \"$ZOOCFGDIR/more.sh\"", ":"))
+                .replace(". \"$file\"", ":"),
         );
         let options = generator.pick(OPTIONS);
         for (name, text) in [

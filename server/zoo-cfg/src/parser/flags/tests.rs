@@ -73,6 +73,7 @@ fn evaluate_java_env(
         ("java.env", text.as_ref()),
         ("login.options", login.as_bytes()),
         ("login.sh", format!("JVMFLAGS={login}").as_bytes()),
+        ("profile", b". $(x)"),
         ("loop.sh", b". $ZOOCFGDIR/loop.sh"),
         (
             "java.options",
@@ -197,8 +198,20 @@ fn script_that_cannot_be_followed_is_refused_with_its_file_and_line() {
             "java.env:2: only a shell can tell which file",
         ),
         (
-            b"\nfor f in /etc/*.sh; do . $f; done",
+            b"\nfor f in $(ls /etc/*.sh); do . $f; done",
             "java.env:2: only a shell can tell which file",
+        ),
+        (
+            b"\nfor f in /etc/{a,b}.sh; do . $f; done",
+            "java.env:2: only a shell can tell which file",
+        ),
+        (
+            b"\n. $ZOOCFGDIR/profile",
+            "java.env:2: only a shell can tell which file line 1 of /conf/profile sources",
+        ),
+        (
+            b"\nJVMFLAGS=@$(x)/options\nA=1",
+            "java.env:2: only a shell can tell which file of options",
         ),
         (
             b"\n. $ZOOCFGDIR/loop.sh",
@@ -253,6 +266,14 @@ fn skipped_statements_leave_the_settings_that_they_cannot_affect() {
         ("JVMFLAGS=\"${JVMFLAGS:--Da.b=$X -DIT}\"", login),
         ("JVMFLAGS=-DIT\nx && JVMFLAGS=\"$JVMFLAGS -Xmx1g\"", buffer),
         ("x || exit 1\nJVMFLAGS=-DIT", buffer),
+        (
+            "unset ZOO_DATADIR_AUTOCREATE_DISABLE JVMFLAGS\nJVMFLAGS=-DIT",
+            login,
+        ),
+        (
+            &("echo nothing to do in this case\n".repeat(40) + "JVMFLAGS=-DIT"),
+            login,
+        ),
     ] {
         let applied =
             evaluate_java_env(script.replace("IT", expected), "").map(|(applied, _)| applied);
@@ -266,7 +287,7 @@ fn options_from_a_command_are_named_in_a_warning() {
         .unwrap()
         .1;
     assert!(
-        warnings[0].starts_with("java.env: the options that a command"),
+        warnings[0].starts_with("java.env: the options that depend on a command"),
         "{warnings:?}"
     );
 }
@@ -312,6 +333,15 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
         "if . HERE/conf.d/a.sh; then :; fi",
         r#"case "$HOSTNAME" in *) . HERE/conf.d/a.sh ;; esac"#,
         "x && CLIENT_JVMFLAGS=LOGIN; JVMFLAGS=$CLIENT_JVMFLAGS",
+        r#"for f in HERE/conf.d/*.sh; do . "$f"; done"#,
+        r#"for f in $ZOOCFGDIR/conf.d/*; do [ -r "$f" ] && source "$f"; done"#,
+        r#"L="b a"; for f in $L; do . "HERE/conf.d/$f.sh"; done"#,
+        r#"for f in HERE/opt*; do JVMFLAGS="$JVMFLAGS $(cat $f)"; done"#,
+        ". HERE/conf.d/*.sh",
+        "JVMFLAGS=$(cat HERE/opt*)",
+        "N=ion; JVMFLAGS=$(cat HERE/opt${N}s)",
+        "JVMFLAGS=$(cat HERE/$UNKNOWN/a.sh)",
+        "a() { cat HERE/options; }; b() { a; }; JVMFLAGS=$(b)",
     ] {
         let error = check(script).expect_err(script).to_string();
         assert!(
@@ -325,6 +355,8 @@ fn security_setting_in_any_unevaluated_text_is_refused_by_name() {
         "JVMFLAGS=-Xmx$(nproc)g",
         "[ -f HERE/options ] && CLIENT_JVMFLAGS=LOGIN",
         "JVMFLAGS=-Xmx$(cat $HEAP_FILE)",
+        "JVMFLAGS=-Xmx$(( $(nproc) * 2 ))g",
+        r#"for f in HERE/none.d/*.sh; do . "$f"; done; JVMFLAGS=LOGIN"#,
     ] {
         check(script).expect(script);
     }
