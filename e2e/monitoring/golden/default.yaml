@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 # The deployment asks for its token itself.
 automountServiceAccountToken: false
 ---
@@ -23,9 +23,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 ---
 # Source: quorate-operator/templates/crd.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: quorate-operator-0.5.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
   name: zkensembles.quorate.dev
 ---
 # Source: quorate-operator/templates/crd.yaml
@@ -51,8 +51,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: quorate-operator-0.5.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     servicebinding.io/provisioned-service: "true"
   name: zktenants.quorate.dev
 ---
@@ -65,9 +65,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     servicebinding.io/controller: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -85,9 +85,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -107,9 +107,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   - apiGroups: [quorate.dev]
     resources: [zkensembles]
@@ -201,9 +201,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   # The zone of a pod is a label of its node.
   - apiGroups: [""]
@@ -222,9 +222,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -243,9 +243,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -265,9 +265,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -293,9 +293,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -314,9 +314,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   # One of them works, the others wait for its Lease. Ensembles serve on without any; they only heal
   # and change while one works.
@@ -330,9 +330,9 @@ spec:
       labels:
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/instance: quorate
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: quorate-operator-0.5.0
+        helm.sh/chart: quorate-operator-0.6.0
     spec:
       serviceAccountName: quorate-quorate-operator
       automountServiceAccountToken: true
@@ -346,12 +346,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "quorate.dev/quorate-operator:0.4.0"
+          image: "quorate.dev/quorate-operator:0.5.0"
           imagePullPolicy: Never
           args: [run]
           env:
             - name: QUORATE_IMAGE
-              value: "quorate.dev/quorate:0.4.0"
+              value: "quorate.dev/quorate:0.5.0"
             - name: QUORATE_CLUSTER_DOMAIN
               value: "cluster.local"
             - name: QUORATE_LEASE
@@ -419,9 +419,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   # A missing CRD must not keep the pods of other StatefulSets from starting.
   failurePolicy: Ignore
@@ -461,9 +461,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   matchConstraints:
     resourceRules:
@@ -497,9 +497,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -530,9 +530,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-migration
   validationActions: [Deny]
@@ -549,9 +549,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-migration-deletion
   validationActions: [Deny]
@@ -564,9 +564,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-sites
   validationActions: [Warn]
@@ -597,7 +597,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: check
-      image: "quorate.dev/quorate-operator:0.4.0"
+      image: "quorate.dev/quorate-operator:0.5.0"
       imagePullPolicy: Never
       args: [check]
       env:

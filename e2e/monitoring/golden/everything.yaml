@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
   annotations:
     example.com/team: zoo
 # The deployment asks for its token itself.
@@ -25,9 +25,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -57,9 +57,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -73,9 +73,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -89,9 +89,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 ---
 # Source: quorate-operator/templates/crd.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -103,8 +103,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: quorate-operator-0.5.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
   name: zkensembles.quorate.dev
 ---
 # Source: quorate-operator/templates/crd.yaml
@@ -117,8 +117,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: quorate-operator-0.5.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     servicebinding.io/provisioned-service: "true"
   name: zktenants.quorate.dev
 ---
@@ -131,9 +131,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     servicebinding.io/controller: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -151,9 +151,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -173,9 +173,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   - apiGroups: [quorate.dev]
     resources: [zkensembles]
@@ -267,9 +267,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   # The zone of a pod is a label of its node.
   - apiGroups: [""]
@@ -288,9 +288,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -309,9 +309,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -331,9 +331,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -359,9 +359,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -380,9 +380,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   # One of them works, the others wait for its Lease. Ensembles serve on without any; they only heal
   # and change while one works.
@@ -396,9 +396,9 @@ spec:
       labels:
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/instance: quorate
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: quorate-operator-0.5.0
+        helm.sh/chart: quorate-operator-0.6.0
         example.com/team: zoo
       annotations:
         example.com/note: hello
@@ -504,9 +504,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -536,9 +536,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -562,9 +562,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
     release: prometheus
 ---
 # Source: quorate-operator/templates/migration-policy.yaml
@@ -578,9 +578,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   # A missing CRD must not keep the pods of other StatefulSets from starting.
   failurePolicy: Ignore
@@ -620,9 +620,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   matchConstraints:
     resourceRules:
@@ -656,9 +656,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -689,9 +689,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-migration
   validationActions: [Deny]
@@ -708,9 +708,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-migration-deletion
   validationActions: [Deny]
@@ -723,9 +723,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.5.0
+    helm.sh/chart: quorate-operator-0.6.0
 spec:
   policyName: quorate-quorate-operator-sites
   validationActions: [Warn]
