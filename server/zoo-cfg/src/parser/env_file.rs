@@ -9,6 +9,7 @@
 
 mod expansion;
 mod skipped;
+mod steps;
 mod syntax;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 use brush_parser::ast::{CompoundListItem, SourceLocation, Word};
 
 use self::expansion::{matching_paths, setting_names};
-use self::skipped::Step;
+use self::steps::Step;
 use self::syntax::{Export, Plain, Scalar};
 use super::error::ConfigError;
 use super::files::read_text_if_present;

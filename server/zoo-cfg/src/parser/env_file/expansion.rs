@@ -9,7 +9,7 @@ use brush_parser::word::{
 };
 
 use super::Shell;
-use super::skipped::commands;
+use super::steps::commands;
 use super::syntax::{is_name_char, names_in, options};
 use crate::keys::{self, unprefixed};
 use crate::parser::files::read_text_if_present;
