@@ -1,4 +1,4 @@
-//! Tests of the user documentation: the book and its links, its commands, its cited tests, released names, and the
+//! Tests of the user documentation: the book and its links, its commands, its cited tests, and the
 //! terminology of user-facing text.
 
 mod book;
