@@ -161,7 +161,7 @@ fn check_loopback_needs_login(context: &CheckContext<'_>, pod: &str) -> Result<(
     let routes = [
         "log/level",
         "leader/transfer",
-        "form",
+        "bootstrap",
         "migration",
         "reconfig",
         "restore",
