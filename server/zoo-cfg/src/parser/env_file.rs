@@ -62,8 +62,8 @@ pub(super) struct Shell<'a> {
     functions: BTreeMap<String, Vec<Step>>,
     /// Whether the current script may have returned, so that its further statements may not run.
     may_have_returned: bool,
-    /// Whether the shell may have exited or run code that is not in the scripts. No later assignment can then be trusted
-    /// with a security setting.
+    /// Whether a skipped statement may have ended the shell, or run computed code as `eval` does. Later assignments may
+    /// then have no effect, so their security settings are in doubt.
     is_unreliable: bool,
     /// Whether `set -e` makes the shell exit if a command fails.
     exits_on_error: bool,
@@ -187,8 +187,8 @@ impl<'a> Shell<'a> {
         match Plain::of(statement).filter(is_certain) {
             Some(Plain::Assignments(assignments)) => {
                 for assignment in assignments {
-                    let (name, value) = self.evaluate(&assignment);
-                    self.assign(&name, value);
+                    let value = self.evaluate(&assignment);
+                    self.assign(assignment.name, value);
                 }
             }
             Some(Plain::Export(arguments)) => {
@@ -214,22 +214,18 @@ impl<'a> Shell<'a> {
         Ok(())
     }
 
-    /// Returns the variable that `assignment` changes, and its new value.
-    fn evaluate(&mut self, assignment: &Scalar<'_>) -> (String, String) {
+    /// Returns the value that `assignment` gives to its variable, without storing it.
+    fn evaluate(&mut self, assignment: &Scalar<'_>) -> String {
         let value = self.expand(assignment.value);
         let before = self.value(assignment.name).filter(|_| assignment.appends);
-        (
-            assignment.name.to_owned(),
-            before.unwrap_or_default() + &value,
-        )
+        before.unwrap_or_default() + &value
     }
 
     fn exported_value(&mut self, argument: &Export<'_>) -> (String, Option<String>) {
         match argument {
             Export::Name(name) => ((*name).to_owned(), None),
             Export::Assignment(assignment) => {
-                let (name, value) = self.evaluate(assignment);
-                (name, Some(value))
+                (assignment.name.to_owned(), Some(self.evaluate(assignment)))
             }
             Export::Quoted { name, word } => {
                 let expanded = self.expand(word);

@@ -83,7 +83,7 @@ fn options_in_file(path: &Path) -> String {
 }
 
 impl Shell<'_> {
-    /// Expands `word` as the value of an assignment, which is not split into fields.
+    /// Substitutes the variables in `word` and removes its quotes. As in an assignment, the result is not split at spaces.
     pub(super) fn expand(&mut self, word: &str) -> String {
         self.expand_text(word, false)
     }
@@ -193,8 +193,8 @@ impl Shell<'_> {
         }
     }
 
-    /// Returns the unknown result of `text`. It may contain the settings that the text, its functions, its variables and its
-    /// files name.
+    /// Returns a placeholder for shell code that cannot be evaluated, such as `$(cat FILE)`. The placeholder lists the
+    /// settings that are named in the code, or in the functions, variables and files that it refers to.
     pub(super) fn unevaluated(&self, text: &str) -> String {
         let text = &self.with_functions(text);
         let mut settings = self.settings_in(text);
@@ -247,11 +247,12 @@ impl Shell<'_> {
             pattern += rest;
         }
         // A bare `*` is more often a multiplication than a list of files.
-        let beside = (self.environment)("ZOOCFGDIR")
-            .filter(|_| pattern.contains(is_name_char))
-            .map(|directory| format!("{directory}/{pattern}"));
-        let absolute =
-            (pattern.starts_with('/') && pattern.contains(is_name_char)).then_some(pattern);
+        if !pattern.contains(is_name_char) {
+            return Vec::new();
+        }
+        let beside =
+            (self.environment)("ZOOCFGDIR").map(|directory| format!("{directory}/{pattern}"));
+        let absolute = pattern.starts_with('/').then_some(pattern);
         let patterns = absolute.iter().chain(&beside);
         let paths = patterns.flat_map(|pattern| matching_paths(pattern));
         paths

@@ -148,7 +148,7 @@ impl Shell<'_> {
             return;
         };
         let value = match Scalar::of(assignment) {
-            Some(scalar) => self.evaluate(&scalar).1,
+            Some(scalar) => self.evaluate(&scalar),
             None => self.unevaluated(&word.value),
         };
         self.assign_maybe(variable_of(assignment), &value);
