@@ -61,7 +61,9 @@ pub(super) const MEMBERS: &[Key] = &[
     key("quorate.site.requireContact", Prefixed, Boolean(false))
         .doc("`true`: a starting server waits until every other site answers, or until its own side serves"),
     key("quorate.ensembleId", Prefixed, TEXT)
-        .doc("id of the ensemble. The server refuses a data directory that belongs to another ensemble"),
+        .doc("id of the ensemble. The server refuses a data directory with another id and, outside a site, a server with another id"),
+    key("quorate.admitUnlistedServers", Prefixed, Boolean(false))
+        .doc("`true`: as in Apache, any server that passes the checks of TLS and SASL gets all data and can write, although it is no member and has no credentials that only servers have"),
     key("standaloneEnabled", Field, Boolean(true))
         .effective_default("`true`, `false` with `quorate.members.file`")
         .reserved()
