@@ -1,5 +1,6 @@
 # Three servers, built from this checkout. Needs Docker Compose 2.23.1 or newer. The first start compiles for some minutes.
 #
+#   head -c 32 /dev/urandom | base64 > examples/compose.secret
 #   docker compose -f examples/compose.yaml up --wait
 #   docker compose -f examples/compose.yaml exec quorate-1 /quorate ensemble
 #
@@ -12,6 +13,7 @@ x-server: &server
   command: [serve, /conf/ensemble.cfg, --id-base, "0"]
   # Not at the image's /conf/zoo.cfg: without the mount, that file would start three independent servers.
   configs: [{source: zoo.cfg, target: /conf/ensemble.cfg}]
+  secrets: [quorate]
   restart: unless-stopped
   # Unlike the image's check, this one needs a quorum, so that `--wait` waits for it.
   healthcheck:
@@ -44,11 +46,16 @@ configs:
       initLimit=10
       syncLimit=5
       autopurge.purgeInterval=1
+      quorate.secretFile=/run/secrets/quorate
       server.1=quorate-1:2888:3888
       server.2=quorate-2:2888:3888
       server.3=quorate-3:2888:3888
       quorate.page.url.1=http://127.0.0.1:8081/ui
       quorate.page.url.2=http://127.0.0.1:8082/ui
       quorate.page.url.3=http://127.0.0.1:8083/ui
+
+# The servers admit each other by this secret. The file must be readable for their user, 65532.
+secrets:
+  quorate: {file: compose.secret}
 
 volumes: {quorate-1: {}, quorate-2: {}, quorate-3: {}}

@@ -246,6 +246,18 @@ pub enum SiteCommand {
     Found(Found),
     /// After the loss of the sites that had the quorum, give all votes to this site; writes may be lost
     Promote(Promote),
+    /// Let this site start although another site does not answer, because you know that none was promoted
+    ConfirmNoPromotion(ConfirmNoPromotion),
+}
+
+/// Arguments of `kubectl quorate site confirm-no-promotion`.
+#[derive(Debug, Args)]
+pub struct ConfirmNoPromotion {
+    /// Name of the ensemble
+    pub name: String,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// Arguments of `kubectl quorate site bootstrap`.

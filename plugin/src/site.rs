@@ -1,6 +1,7 @@
-//! `kubectl quorate site`: the two decisions that a site never takes by itself, starting a new ensemble and taking the
-//! votes of a lost site by force.
+//! `kubectl quorate site`: the decisions that a site never takes by itself: starting a new ensemble, taking the votes of a
+//! lost site by force, and starting without an answer of the other sites.
 
+mod confirm;
 mod found;
 mod promote;
 
@@ -17,6 +18,7 @@ use crate::view::{Site, View};
 pub async fn run(cluster: &Cluster, command: &SiteCommand) -> Result<u8, Failure> {
     match command {
         SiteCommand::Found(args) => found::run(cluster, args).await,
+        SiteCommand::ConfirmNoPromotion(args) => confirm::run(cluster, args).await,
         SiteCommand::Promote(args) => promote::run(cluster, args).await,
     }
 }

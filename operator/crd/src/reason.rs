@@ -179,7 +179,7 @@ reasons! {
         IdConflict "another member has this site's name or one of its ids" => "create the site again with another name or [other ids](../sites/set-up.md#server-ids). For observers, remove their zone from this site and add it again";
         Fenced "another site was promoted by force" => "see [ZkSiteFenced](../runbooks/ZkSiteFenced.md)";
         Yielded "another side serves without this site's promotion" => "[choose one side](../runbooks/ZkQuorumLost.md#a-site-has-yielded)";
-        AwaitingSite "another site has a later promotion that does not serve yet, or has another secret" => "let that site start or stop it, or make the secrets match";
+        AwaitingSite "another site has not answered since a restart, has a later promotion that does not serve yet, or has another secret" => "do what the message says";
         SplitBrain "two sides serve clients, and can grant the same lock" => "stop the side that should not serve. Apache servers cannot be fenced";
         VolumesPromoted "a new `Standby` has the volumes of a promoted site, so no server starts" => "if this site has the current data, set the role `Voter`. Otherwise delete its claims";
         RemoteVotersUnavailable "a voter of another site is not in sync" => "repair it in its own site, or the network to it";

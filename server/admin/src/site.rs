@@ -15,6 +15,9 @@ pub const SURVEY_PATH: &str = "/v1/site/survey";
 /// `POST` with a [`RegistryWrite`] replaces the registry, or answers 409 if its version has changed.
 pub const REGISTRY_PATH: &str = "/v1/site/registry";
 
+/// The route with which a person confirms that no other site was promoted.
+pub const NO_PROMOTION_PATH: &str = "/v1/site/no-promotion";
+
 /// The znode that holds the [`Registry`] as JSON.
 pub const REGISTRY_NODE: &str = "/zookeeper/sites";
 

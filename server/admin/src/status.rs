@@ -162,6 +162,12 @@ impl BlockerPage {
     pub fn is_conflict(&self) -> bool {
         self.reason == Self::CONFLICT
     }
+
+    /// Whether the server waits for a site that does not answer, so that a person may confirm that it was not promoted.
+    #[must_use]
+    pub fn awaits_silent_site(&self) -> bool {
+        self.reason == Self::AWAITING_SITE && !self.command.is_empty()
+    }
 }
 
 /// Identifies all histories that descend from one founding or one restore of an ensemble.

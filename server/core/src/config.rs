@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use zk_wire::Secret;
-use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
+use zk_wire::{EnsembleId, Sid};
 
 /// The settings of one server.
 #[derive(Debug, Clone)]
@@ -21,6 +21,10 @@ pub struct PeerConfig {
     /// transactions that it acknowledged, it votes for no candidate, even if other servers already count it as a voter.
     /// A joining observer simply observes.
     pub joining: Option<Role>,
+    /// The id that other servers must have too, if they have one. `None` in a site, because each site has its own.
+    pub ensemble_id: Option<EnsembleId>,
+    /// `quorate.admitUnlistedServers`: whether a server gets data although it is no member and has not proved that it may join.
+    pub admits_unlisted: bool,
     /// The interval in ms at which the shell exchanges statements with the servers of all sites; `None` outside a site.
     pub site_round_ms: Option<u64>,
     /// `tickTime` in ms: the unit of `initLimit`, `syncLimit` and the session expiry buckets.

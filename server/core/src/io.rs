@@ -20,6 +20,7 @@ use crate::sasl::{NONCE_LEN, SaslOutcome};
 use crate::site::SiteInput;
 use crate::socket::{SocketCommand, SocketEvent};
 use crate::status::{ElectionCause, PeerEvent};
+use crate::trust::PeerConnection;
 use crate::virtual_nodes::VirtualNodes;
 
 /// Identifies a client connection. The shell assigns these ids and never reuses one.
@@ -75,11 +76,15 @@ pub enum Input {
         from: Sid,
         /// The sender's vote, election round and server state.
         notification: Notification,
+        /// The connection on which it arrived.
+        connection: Arc<PeerConnection>,
     },
     /// A learner connected to this server's quorum port or observer master port.
     LearnerConnected {
         /// The id that the shell assigned to the connection (even).
         link: LinkId,
+        /// The learner's address and credential. Its ensemble id comes with its first packet.
+        connection: Box<PeerConnection>,
     },
     /// A learner sent a packet.
     LearnerPacket {
@@ -428,6 +433,13 @@ pub enum Output {
         to: Sid,
         /// This server's vote, election round and server state.
         notification: Notification,
+    },
+    /// Close an election connection that leads to a stranger, so that the member with that id is dialed again.
+    CloseElection {
+        /// The id that the stranger claims.
+        sid: Sid,
+        /// The [`PeerConnection::number`].
+        number: u64,
     },
     /// The current configs, from which the shell takes the other servers' addresses and its own listening addresses.
     Configs(Box<Configs>),

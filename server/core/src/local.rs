@@ -28,6 +28,7 @@ mod outvoted;
 pub(crate) mod resuming;
 pub(crate) mod role_change;
 mod snapshots;
+pub(crate) mod strangers;
 mod terms;
 mod voting;
 
@@ -94,6 +95,8 @@ pub(crate) struct Local {
     pub(crate) keeper_support: KeeperSupport,
     pub(crate) duplicate: DuplicateRefusal,
     pub(crate) fence: Fence,
+    /// The host of each server that has sent a statement with the signature of the sites.
+    site_hosts: BTreeMap<Sid, String>,
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
     /// Error codes to send to clients instead of the one in the leader's failed transaction, by request.
@@ -134,6 +137,7 @@ impl Local {
             ensemble,
             readdressed_version,
             fence,
+            site_hosts: BTreeMap::new(),
             custody: Custody::new(recovery.timeline, committed),
             moves: MoveTable::default(),
             keeper_support,

@@ -195,15 +195,21 @@ impl Peer {
                 }
                 self.disk_done(seq, now, out)
             }
-            Input::Notification { from, notification } => {
-                self.notification(from, &notification, now, out);
+            Input::Notification {
+                from,
+                notification,
+                connection,
+            } => {
+                self.screen_notification(from, notification, &connection, now, out);
                 Ok(())
             }
-            Input::LearnerConnected { link } => {
+            Input::LearnerConnected { link, connection } => {
                 match &mut self.role {
-                    Role::Leading(leading) => leading.connected(link, &self.local, now),
+                    Role::Leading(leading) => {
+                        leading.connected(link, *connection, &self.local, now)
+                    }
                     Role::Learner(learner) => {
-                        learner.observer_connected(link, &self.local, now, out)
+                        learner.observer_connected(link, *connection, &self.local, now, out)
                     }
                     Role::Draining | Role::Looking(_) => out.push(Output::CloseLink {
                         link,

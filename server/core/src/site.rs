@@ -16,13 +16,16 @@
 //! recovery. An unsigned statement can only keep a server from serving, and only until it restarts.
 //!
 //! None of this changes a history. A server that adopts a config still refuses a leader that lacks its transactions
-//! (`local/custody.rs`). Nothing here can stop a side that is cut off from all others.
+//! (`local/custody.rs`). Nothing here can stop a running side that is cut off from all others, but a starting one waits for
+//! their answers (`contact.rs`).
 
+mod contact;
 mod fence;
-pub mod hosts;
 mod join;
 mod standing;
 
+pub use contact::Rejoined;
+pub(crate) use contact::awaited_sites;
 pub use fence::SiteInput;
 pub(crate) use fence::{Effect, Fence};
 pub use join::{Joiner, SeedView};

@@ -15,7 +15,7 @@ use crate::db::HistoryState;
 use crate::ensemble::Configs;
 use crate::time::Mono;
 
-pub use blocker::{ACCEPT_LOSS, Blocker};
+pub use blocker::{ACCEPT_LOSS, Blocker, CONFIRM_NO_PROMOTION};
 pub use event::{
     ClientLimit, ElectionCause, EnsembleNameCheck, FlowEvent, HoldEndReason, KeeperWrites,
     Oversized, PeerEvent, SyncKind, Wait,

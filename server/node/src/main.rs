@@ -14,6 +14,7 @@ use quorate_process::shutdown::exit_code;
 use quorate_server::lifecycle::{check, dev, health, serve};
 use quorate_settings::PodIdentity;
 use quorate_subcommands::backup::{self, Backup, RestoreArguments};
+use quorate_subcommands::confirm::{self, ConfirmArguments};
 use quorate_subcommands::debian::{self, Debian};
 use quorate_subcommands::drill::{self, DrillArguments};
 use quorate_subcommands::ensemble_status;
@@ -109,6 +110,8 @@ enum Command {
         /// Data directory of the server
         data_dir: PathBuf,
     },
+    /// Let a server of a site continue although another site does not answer; its log says when this is needed
+    ConfirmNoPromotion(ConfirmArguments),
     /// Read and change znodes with the commands of zkCli; see `quorate cli --help`
     #[command(disable_help_flag = true)]
     Cli {
@@ -217,6 +220,7 @@ fn main() -> ExitCode {
         Command::AcceptLoss { data_dir } => {
             report(quorate_server::accept_loss::run(&data_dir).map(|effect| println!("{effect}")))
         }
+        Command::ConfirmNoPromotion(what) => report(confirm::run(&what)),
         Command::Debian(what) => debian::run(&what),
         Command::Transfer(what) => report(transfer::run(&what)),
         Command::Drill(what) => report(drill::run(&what)),

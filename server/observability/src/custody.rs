@@ -4,36 +4,40 @@ use std::path::Path;
 
 use quorate_admin::status::{BlockerPage, ForkPage, LineagePage};
 use zk_core::Blocker;
-use zk_core::status::ACCEPT_LOSS;
+use zk_core::status::{ACCEPT_LOSS, CONFIRM_NO_PROMOTION};
 use zk_wire::Sid;
 use zk_wire::timeline::{Fork, ForkKind, LineageClaim};
 
 /// Returns the shell command that accepts a loss of data in `data_dir`, from any working directory.
 pub fn accept_loss_command(data_dir: &Path) -> String {
+    with_data_dir(ACCEPT_LOSS, data_dir)
+}
+
+/// Replaces the placeholder in the commands of `text` by the absolute path of `data_dir`, quoted for a shell.
+fn with_data_dir(text: &str, data_dir: &Path) -> String {
     let absolute = std::path::absolute(data_dir);
     let dir = absolute.as_deref().unwrap_or(data_dir).to_string_lossy();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
     match dir.chars().all(is_plain) {
-        true => ACCEPT_LOSS.replace("DATA_DIR", &dir),
-        false => ACCEPT_LOSS.replace("DATA_DIR", &format!("'{}'", dir.replace('\'', r"'\''"))),
+        true => text.replace("DATA_DIR", &dir),
+        false => text.replace("DATA_DIR", &format!("'{}'", dir.replace('\'', r"'\''"))),
     }
 }
 
 /// Returns the text of `blocker`, with this server's data directory in the command.
 pub fn blocker_message(blocker: &Blocker, data_dir: &Path) -> String {
-    let command = accept_loss_command(data_dir);
-    blocker.to_string().replace(ACCEPT_LOSS, &command)
+    with_data_dir(&blocker.to_string(), data_dir)
 }
 
 /// Returns the name of the kind of `blocker`, in the status and in the metric.
 pub fn blocker_reason(blocker: &Blocker) -> &'static str {
     match blocker {
-        Blocker::MissingWitness { .. } => BlockerPage::MISSING_WITNESS,
+        Blocker::MissingWitness { .. } | Blocker::FirstStart { .. } => BlockerPage::MISSING_WITNESS,
         Blocker::Conflict { .. } => BlockerPage::CONFLICT,
         Blocker::SplitHistory { .. } => BlockerPage::SPLIT_HISTORY,
         Blocker::Duplicate { .. } => BlockerPage::DUPLICATE_ID,
         Blocker::Yielded => BlockerPage::YIELDED,
-        Blocker::AwaitingSite { .. } => BlockerPage::AWAITING_SITE,
+        Blocker::AwaitingSite { .. } | Blocker::SilentSite { .. } => BlockerPage::AWAITING_SITE,
     }
 }
 
@@ -50,6 +54,16 @@ pub fn blocker_page(blocker: &Blocker, data_dir: &Path) -> BlockerPage {
         Blocker::MissingWitness { incomplete, absent } => BlockerPage {
             incomplete: ids(incomplete),
             absent: ids(absent),
+            ..page
+        },
+        Blocker::FirstStart { absent } => BlockerPage {
+            absent: ids(absent),
+            command: String::new(),
+            ..page
+        },
+        Blocker::SilentSite { other } => BlockerPage {
+            other_server: Some(other.0),
+            command: with_data_dir(CONFIRM_NO_PROMOTION, data_dir),
             ..page
         },
         Blocker::SplitHistory { others, .. } => BlockerPage {

@@ -281,8 +281,10 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             ),
         ),
         PeerEvent::Blocked(blocker) => error!("{}", blocker_message(blocker, data_dir)),
-        // The site logs the restart.
-        PeerEvent::NewerConfig { .. } => {}
+        // The site logs the restart, and `PeerFailures` the refusals.
+        PeerEvent::NewerConfig { .. }
+        | PeerEvent::PeerRefused { .. }
+        | PeerEvent::Unlisted { .. } => {}
         PeerEvent::LossAccepted(Ok(effect)) => {
             warn!("a loss of data was accepted on request: {effect}")
         }

@@ -1,4 +1,4 @@
-//! Tracks recent TLS and SASL failures between servers, and duplicate server ids, for the log and the status page.
+//! Tracks recent refusals between servers, and duplicate server ids, for the log and the status page.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use zk_core::trust::Distrust;
 use zk_wire::Sid;
 
 use crate::repeated::RateLimitedLog;
@@ -29,7 +30,7 @@ pub enum Direction<'a> {
     From(IpAddr),
 }
 
-/// The most recent TLS or SASL failure for each remote host, and recently seen duplicate server ids.
+/// The most recent refusal for each remote host, and recently seen duplicate server ids.
 #[derive(Debug)]
 pub struct PeerFailures {
     /// Recent failures, keyed by `(is_incoming, host)`. The directions are limited separately, so that incoming
@@ -46,7 +47,7 @@ impl Default for PeerFailures {
         Self {
             recent: Mutex::default(),
             duplicates: Mutex::default(),
-            log: RateLimitedLog::new("connections between servers failed in TLS or SASL"),
+            log: RateLimitedLog::new("connections between servers were refused"),
         }
     }
 }
@@ -78,6 +79,14 @@ impl PeerFailures {
             || recent.keys().filter(|kept| kept.0 == key.0).count() < KEPT_MAX
         {
             recent.insert(key, (Instant::now(), line));
+        }
+    }
+
+    /// Records that this server refuses the one at `address`, which claims the id `sid`.
+    pub fn record_refusal(&self, sid: Sid, address: Option<IpAddr>, reason: &Distrust) {
+        // The address is unknown only if the connection has already ended.
+        if let Some(address) = address {
+            self.record(Direction::From(address), &format!("server {sid} {reason}"));
         }
     }
 

@@ -19,7 +19,9 @@ const ZAB: &str = "zk_core::zab";
 )]
 pub fn on_input(input: &Input) {
     match input {
-        Input::Notification { from, notification } => {
+        Input::Notification {
+            from, notification, ..
+        } => {
             debug!(target: ELECTION, "vote from server {from}: {}", vote(notification))
         }
         Input::LearnerPacket { link, packet } | Input::LeaderPacket { link, packet } => {

@@ -55,6 +55,8 @@ pub struct Settings {
     pub tls: Option<TlsSettings>,
     /// TLS settings for connections between servers. `None` if those connections use only plaintext.
     pub peer_tls: Option<PeerTlsSettings>,
+    /// `quorate.admitUnlistedServers`: whether a server gets data although it is no member and has not proved that it may join.
+    pub admits_unlisted: bool,
     /// Client authentication and ACL settings.
     pub auth: AuthSettings,
     /// Session timeout limits and enabled session types.
@@ -285,6 +287,7 @@ impl Settings {
             limits: Limits::read(r, &mode)?,
             tls,
             peer_tls: tls::read_peers(r)?,
+            admits_unlisted: r.boolean("quorate.admitUnlistedServers")?,
             sessions,
             node_settings: node_settings(r, &mode)?,
             suspension_limits: sessions::suspension_limits(r)?,

@@ -18,6 +18,7 @@ use super::members_file;
 use super::read_at_most;
 
 const SECRET_KEY: &str = "quorate.site.secretFile";
+const CONTACT_KEY: &str = "quorate.site.requireContact";
 const SEEDS_KEY: &str = "quorate.site.seeds";
 const PEER_PORTS_KEY: &str = "quorate.site.peerPorts";
 const ADMIN_PORT_PREFIX: &str = "quorate.site.adminPort.";
@@ -38,8 +39,9 @@ pub struct SiteSettings {
     pub own: ServerSpec,
     /// The admin ports that differ from the default, by server id (`quorate.site.adminPort.N`).
     pub admin_ports: BTreeMap<Sid, u16>,
-    /// Whether silence of another site keeps this server from starting (`quorate.site.requireContact`).
-    pub requires_contact: bool,
+    /// Whether silence of another site keeps this server from starting (`quorate.site.requireContact`). `None` if the
+    /// key is not set.
+    pub requires_contact: Option<bool>,
     secret_file: PathBuf,
     members_file: PathBuf,
     halted_file: PathBuf,
@@ -61,7 +63,10 @@ impl SiteSettings {
         data_dir: &Path,
         pod: Option<&PodIdentity>,
     ) -> Result<Option<Self>, ConfigError> {
-        let requires_contact = r.boolean("quorate.site.requireContact")?;
+        let requires_contact = r
+            .text(CONTACT_KEY)
+            .map(|_| r.boolean(CONTACT_KEY))
+            .transpose()?;
         let Some(secret_file) = r.absolute_path(SECRET_KEY, "/etc/quorate/site/password")? else {
             return match r.text(SEEDS_KEY) {
                 Some(_) => Err(r.invalid(SEEDS_KEY, format!("{SECRET_KEY} is missing; add it"))),

@@ -1,12 +1,14 @@
 //! Inspects the ZooKeeper process that Quorate is to replace: its options, files and ports.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader, read_properties};
+
+use super::sockets;
 
 const MAIN_CLASSES: [&str; 2] = [
     "org.apache.zookeeper.server.quorum.QuorumPeerMain",
@@ -156,13 +158,10 @@ impl RunningZooKeeper {
     pub fn listeners(&self) -> (Vec<SocketAddr>, Vec<SocketAddr>) {
         let own: Vec<PathBuf> = self.open_files().collect();
         let (mut theirs, mut others) = (Vec::new(), Vec::new());
-        for table in ["net/tcp", "net/tcp6"] {
-            let text = fs::read_to_string(self.entry(table)).unwrap_or_default();
-            for (address, inode) in text.lines().filter_map(listener) {
-                match own.contains(&format!("socket:[{inode}]").into()) {
-                    true => theirs.push(address),
-                    false => others.push(address),
-                }
+        for socket in sockets::listening(&self.entry("")) {
+            match own.contains(&format!("socket:[{}]", socket.inode).into()) {
+                true => theirs.push(socket.local),
+                false => others.push(socket.local),
             }
         }
         (theirs, others)
@@ -187,33 +186,6 @@ fn in_process(pid: u32, path: &Path) -> PathBuf {
         Ok(below_root) => process.join("root").join(below_root),
         Err(_) => process.join("cwd").join(path),
     }
-}
-
-/// Parses a line of `/proc/net/tcp` or `tcp6` into the address and the inode of a listening socket.
-fn listener(line: &str) -> Option<(SocketAddr, &str)> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let [_, local, _, "0A", _, _, _, _, _, inode, ..] = fields.as_slice() else {
-        return None;
-    };
-    let (host, port) = local.split_once(':')?;
-    // The address is a list of 32-bit words in the machine's byte order.
-    let word = |at: usize| {
-        Some(
-            u32::from_str_radix(host.get(at..at + 8)?, 16)
-                .ok()?
-                .to_ne_bytes(),
-        )
-    };
-    let ip = match word(8) {
-        None => IpAddr::from(word(0)?),
-        Some(second) => IpAddr::from(
-            <[u8; 16]>::try_from([word(0)?, second, word(16)?, word(24)?].concat()).ok()?,
-        ),
-    };
-    Some((
-        SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?),
-        inode,
-    ))
 }
 
 /// Returns the device and the inode of a file.

@@ -16,6 +16,7 @@ use crate::keeper_rollout::KeeperSwitches;
 use crate::net::Net;
 use crate::parameters::Parameters;
 use crate::queue::{Queue, Us};
+use crate::routing::Routing;
 use crate::slow_link::SlowLink;
 use crate::trace::Trace;
 
@@ -88,8 +89,7 @@ pub(crate) struct Context {
     /// For each server with a hung disk, the time at which the hang ends.
     pub hung_disks: BTreeMap<u8, Us>,
     pub port_loss: Option<PortLoss>,
-    /// For a pair of servers, the time until which the first resolves the name of the second to an old address.
-    pub stale_names: BTreeMap<(u8, u8), Us>,
+    pub routing: Routing,
     /// Set whenever a server requests a disk operation, or sends a quorum packet that is not periodic.
     pub has_protocol_step: bool,
     /// Whether the run is still in its fault injection phase.
@@ -108,19 +108,6 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Whether server `from` can connect to server `to`: its DNS cache has the current address, and the network path is open.
-    pub(crate) fn can_dial(&self, from: u8, to: u8) -> bool {
-        let stale_until = self.stale_names.get(&(from, to));
-        stale_until.is_none_or(|until| *until <= self.q.now())
-            && self.net.reachable(Host::Server(from), Host::Server(to))
-    }
-
-    /// Returns the server id (`myid`) that `machine` runs with. It differs from `machine` only for a clone.
-    pub(crate) fn server_id(&self, machine: u8) -> u8 {
-        let clone = self.clone.filter(|clone| clone.machine == machine);
-        clone.map_or(machine, |clone| clone.id)
-    }
-
     /// Returns the voters of a run without reconfigurations.
     pub(crate) fn voters(&self) -> Vec<u8> {
         match self.forced {

@@ -16,6 +16,7 @@ use crate::disk_damage::{Detection, is_in_use};
 use crate::invariants::ledger::{Exception, writes_in, writes_of};
 use crate::invariants::{CheckResult, Violation, ensure};
 use crate::queue::Us;
+use crate::routing::Trust;
 use crate::world::World;
 
 /// Maximum downtime of a server in a disaster. It exceeds the time after which empty servers found an ensemble.
@@ -68,6 +69,8 @@ impl World {
         let epoch = Epoch(durability.end(survivor).epoch().0 + Epoch::RECOVERY_GAP);
         let (cx, version) = (&mut self.cx, Zxid::new(epoch, 0).to_wire());
         cx.forced = Some(ForcedConfig { survivor, version });
+        // The forced config lists no other server.
+        cx.routing.trust = Trust::Secret;
         cx.trace
             .record(cx.q.now(), "force", u64::from(survivor), &[], String::new);
         cx.checks.counts.forced_recoveries += 1;

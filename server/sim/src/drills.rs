@@ -12,6 +12,7 @@ use crate::fault_injection::links_between;
 use crate::invariants::CheckResult;
 use crate::invariants::failover::FailoverExpectation;
 use crate::queue::Us;
+use crate::routing::StaleName;
 use crate::server::disk::Crash;
 use crate::workload::Mode;
 use crate::world::World;
@@ -58,7 +59,11 @@ impl World {
 
     fn has_stale_names(&self) -> bool {
         let now = self.cx.q.now();
-        self.cx.stale_names.values().any(|until| *until > now)
+        self.cx
+            .routing
+            .stale_names
+            .values()
+            .any(|name| name.until > now)
     }
 
     pub(crate) fn drill(&mut self, step: DrillStep) -> CheckResult {
@@ -72,7 +77,7 @@ impl World {
                 self.silent_losses = 0;
                 self.next_step(4_000 * self.cx.params.heartbeat_timeout_ms, DrillStep::Next);
             }
-            DrillStep::Next if self.all_serve() && !self.has_stale_names() => self.begin_drill(),
+            DrillStep::Next if self.all_serve() => self.begin_drill(),
             DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
             DrillStep::Restart(left) => return self.restart(left),
             DrillStep::Leave(left) => return self.leave(left),
@@ -259,7 +264,11 @@ impl World {
         for other in self.sids() {
             let cached_us = downtime_us + self.scenario_dice.between(0, DNS_CACHE_US);
             let until = self.cx.q.now() + cached_us;
-            self.cx.stale_names.insert((other, sid), until);
+            let machine = None;
+            self.cx
+                .routing
+                .stale_names
+                .insert((other, sid), StaleName { until, machine });
         }
     }
 

@@ -36,6 +36,7 @@
 //!   accepts the losses that they justify (`person.rs`).
 //! - An administrator who wipes, copies, renames, joins and resizes servers, and follows their advice (`runbooks.rs`).
 //! - Joins and recoveries that are interrupted at each step, and restarts with outdated member lists (`runbooks/`).
+//! - A second ensemble at reused addresses, and a stranger with a copied configuration (`neighbours.rs`).
 //! - Sites that are lost, promoted, restored, removed and created again (`sites.rs`).
 //! - ClickHouse Keeper's extensions on all or some servers (`keeper_rollout.rs`), and clients that behave like
 //!   ClickHouse (`client/keeper.rs`, `workload/keeper.rs`).
@@ -73,6 +74,7 @@ mod leader_stream;
 mod limits;
 mod link_faults;
 mod migration;
+mod neighbours;
 mod net;
 mod oracle;
 mod outputs;
@@ -80,6 +82,7 @@ mod parameters;
 mod person;
 mod queue;
 mod restore;
+mod routing;
 mod run;
 mod runbooks;
 mod scenario;

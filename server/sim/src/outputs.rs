@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use zk_core::status::{Blocker, FlowEvent, PeerEvent, Phase};
+use zk_core::trust::Distrust;
 use zk_core::{ConnId, DiskOp, LinkId, Output, Outputs, ReplyFrame};
 use zk_wire::client::{ConnectResponse, ReplyHeader};
 use zk_wire::election::ServerState;
@@ -52,16 +53,26 @@ impl Process {
                 }
                 Output::Notify { to, notification } => {
                     if cx.checks.is_no_witness(sid) {
-                        self.contacts
-                            .check_vote(sid, &notification, cx.clock_ms(sid))?;
+                        self.contacts.check_vote(sid, &notification)?;
                     }
                     let message = notification.encode();
                     let to = u8::try_from(to.0).unwrap_or(0);
                     trace(cx, "notify", sid, &message, || {
                         format!("to {to}: {notification:?}")
                     });
-                    cx.net
-                        .queue_election_message(&mut cx.q, &mut cx.dice, sid, to, message);
+                    for to in cx.vote_recipients(sid, to) {
+                        cx.net.queue_election_message(
+                            &mut cx.q,
+                            &mut cx.dice,
+                            sid,
+                            to,
+                            message.clone(),
+                        );
+                    }
+                }
+                Output::CloseElection { number, .. } => {
+                    cx.routing
+                        .disconnect(sid, u8::try_from(number).unwrap_or(0));
                 }
                 Output::QuorumPort { open } => {
                     trace(cx, "port", sid, &[u8::from(open)], || {
@@ -96,7 +107,10 @@ impl Process {
                     trace(cx, "probe", sid, &[other], || format!("of {other}"));
                     let is_dropped = cx.drops_traffic(Port::Election, sid, other)
                         || cx.drops_traffic(Port::Election, other, sid);
-                    if cx.up.contains(&other) && cx.can_dial(sid, other) && !is_dropped {
+                    if cx.up.contains(&other)
+                        && cx.dial_targets(sid, other).contains(&other)
+                        && !is_dropped
+                    {
                         // A probe takes two round trips: one to connect, and one for the answer.
                         let link = (Host::Server(sid), Host::Server(other));
                         let us = 4 * cx.net.delay(&mut cx.dice, link, cx.q.now());
@@ -211,7 +225,7 @@ impl Process {
             | DiskOp::Initialize
             | DiskOp::Checkpoint(_)
             | DiskOp::Timeline(_) => {
-                if matches!(op, DiskOp::Initialize) && self.contacts.may_found(cx.clock_ms(sid)) {
+                if matches!(op, DiskOp::Initialize) && self.contacts.may_found() {
                     cx.checks.ledger.except(Exception::Founding);
                 }
                 trace(cx, "marker", sid, &[], || format!("{op:?}"));
@@ -525,6 +539,11 @@ impl Process {
             {
                 Ok(())
             }
+            PeerEvent::PeerRefused { reason, .. } => ensure(
+                reason == Distrust::Unlisted || cx.params.operation == Operation::Neighbours,
+                "own ensemble",
+                || format!("server {sid} says {text}"),
+            ),
             PeerEvent::Outvoted { .. }
             | PeerEvent::NoDigestQuorum { .. }
             | PeerEvent::ForeignHistory
@@ -585,7 +604,7 @@ impl Process {
             PeerEvent::ConfigActivated { .. }
                 if matches!(
                     cx.params.operation,
-                    Operation::Sites | Operation::StaleLists
+                    Operation::Sites | Operation::StaleLists | Operation::Neighbours
                 ) =>
             {
                 Ok(())
@@ -613,9 +632,14 @@ impl Process {
             | PeerEvent::RequestRefused { .. }
             | PeerEvent::DiskTooSlow { .. }
             | PeerEvent::Abstains
+            | PeerEvent::Unlisted { .. }
             | PeerEvent::MemberOn34 { .. }
             | PeerEvent::Blocked(
-                Blocker::MissingWitness { .. } | Blocker::Yielded | Blocker::AwaitingSite { .. },
+                Blocker::MissingWitness { .. }
+                | Blocker::FirstStart { .. }
+                | Blocker::Yielded
+                | Blocker::AwaitingSite { .. }
+                | Blocker::SilentSite { .. },
             )
             | PeerEvent::LossAccepted(_)
             | PeerEvent::ContinuesAfterLoss { .. }

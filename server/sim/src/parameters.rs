@@ -8,6 +8,7 @@ use crate::dice::Dice;
 use crate::keeper_rollout::Rollout;
 use crate::limits::{AMPLE_BYTES, MULTI_READ_BYTES, TXN_BYTES};
 use crate::link_faults::LinkFaults;
+use crate::routing::{ENSEMBLE_LEN, STRANGER};
 use crate::sim_bug::SimBug;
 use crate::storage_options::StorageOptions;
 
@@ -38,6 +39,8 @@ pub enum Operation {
     Interruptions,
     /// Restart reconfigured servers with an outdated list of members, instead of injecting random faults.
     StaleLists,
+    /// Swap addresses with a second ensemble beside a stranger, instead of injecting random faults.
+    Neighbours,
 }
 
 impl Operation {
@@ -110,6 +113,9 @@ const DISK_FAULTS_SALT: u64 = 0x6469_736b_7320_6c6f;
 
 /// Seed salt for the random stream of everything that concerns ClickHouse Keeper's extensions.
 const KEEPER_SALT: u64 = 0x6b65_6570_6572_2121;
+
+/// Seed salt for the random stream that decides how servers recognize each other.
+const TRUST_SALT: u64 = 0x74_7275_7374;
 
 /// The parameters of one run, drawn from its seed. Each seed enables its own subset of the faults (swarm testing), so
 /// that frequent faults do not mask rare combinations.
@@ -210,6 +216,11 @@ impl Parameters {
         Dice::new(seed ^ KEEPER_SALT)
     }
 
+    /// Creates the separate random number generator for the servers' credentials and ensemble ids.
+    pub(crate) fn trust_dice(seed: u64) -> Dice {
+        Dice::new(seed ^ TRUST_SALT)
+    }
+
     fn draw_keeper(config: &RunConfig) -> Rollout {
         let mut dice = Self::keeper_dice(!config.seed);
         let is_enabled = config.keeper.unwrap_or(dice.percent(25));
@@ -266,6 +277,9 @@ impl Parameters {
             77..79 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
                 Operation::StaleLists
             }
+            79..83 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
+                Operation::Neighbours
+            }
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
@@ -279,6 +293,12 @@ impl Parameters {
             Operation::Runbooks | Operation::Interruptions => self.for_runbooks(operation),
             Operation::StaleLists => Self {
                 first_version: dice.percent(50),
+                ..self.for_runbooks(operation)
+            },
+            Operation::Neighbours => Self {
+                observers: 1,
+                spares: STRANGER - ENSEMBLE_LEN,
+                first_version: dice.percent(70),
                 ..self.for_runbooks(operation)
             },
             Operation::Degradation => self.for_degradation(&mut dice),
@@ -467,7 +487,10 @@ impl Parameters {
         !self.drills
             && !matches!(
                 self.operation,
-                Operation::Degradation | Operation::SlowClients | Operation::Sites
+                Operation::Degradation
+                    | Operation::SlowClients
+                    | Operation::Sites
+                    | Operation::Neighbours
             )
             && !self.operation.has_administrator()
     }

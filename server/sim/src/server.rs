@@ -12,6 +12,7 @@ pub(crate) mod sockets;
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_core::vote_move::VoteMove;
@@ -25,7 +26,7 @@ use crate::context::{Context, Port};
 use crate::cpu_cost::turn_us;
 use crate::endpoint::{Host, StreamId};
 use crate::event::Event;
-use crate::invariants::empty_disk::{Contacts, FOUNDING_DELAY_MS};
+use crate::invariants::empty_disk::Contacts;
 use crate::invariants::{CheckResult, Violation};
 use crate::queue::Us;
 use crate::sim_bug::SimBug;
@@ -196,16 +197,8 @@ impl Server {
     fn new_contacts(&self, cx: &Context, history: HistoryState) -> Contacts {
         let others = cx.voters().into_iter().filter(|sid| *sid != self.sid);
         let must_abstain = !cx.params.storage.policy.db_autocreate && history == HistoryState::Lost;
-        let delay_ms = if cx.params.like_apache.contains(&self.sid) {
-            0
-        } else {
-            FOUNDING_DELAY_MS
-        };
-        Contacts::new(
-            others.collect(),
-            must_abstain,
-            cx.clock_ms(self.sid) + delay_ms,
-        )
+        let is_apache = cx.params.like_apache.contains(&self.sid);
+        Contacts::new(others.collect(), must_abstain, is_apache)
     }
 
     /// Decides whether the process that is starting has ClickHouse Keeper's extensions.
@@ -245,6 +238,7 @@ impl Server {
         cx.may_leave.remove(&self.sid);
         cx.checks.counts.crashes += 1;
         cx.up.remove(&self.sid);
+        cx.routing.disconnect_all(self.sid);
         cx.open_quorum_ports.remove(&self.sid);
         cx.observer_masters.remove(&self.sid);
         cx.checks.serving.remove(&self.sid);
@@ -437,7 +431,7 @@ impl Server {
         })
     }
 
-    /// Decodes an election message and passes it to the core.
+    /// Decodes an election message of the machine `from`, and passes it to the core.
     pub(crate) fn on_election_message(
         &mut self,
         cx: &mut Context,
@@ -449,12 +443,23 @@ impl Server {
                 invariant: "wire",
                 detail: format!("a notification does not decode: {why}"),
             })?;
+        let Some(connection) = cx.connection(self.sid, from).map(Arc::new) else {
+            return Ok(());
+        };
+        if cx.up.contains(&from) {
+            cx.routing.connect(self.sid, from);
+        }
+        let from = cx.server_id(from);
         if let Some(process) = &mut self.process {
             process.contacts.on_notification(from, &notification);
         }
         let from = Sid(i64::from(from));
         self.run(cx, |peer, now, out| {
-            let input = Input::Notification { from, notification };
+            let input = Input::Notification {
+                from,
+                notification,
+                connection,
+            };
             peer.handle(now, input, out);
         })
     }

@@ -12,7 +12,7 @@ mod oracles;
 use std::collections::BTreeMap;
 
 use zk_core::Status;
-use zk_core::site::{RegistryView, Standing};
+use zk_core::site::{RegistryView, Rejoined, Standing};
 
 use crate::invariants::ledger::Exception;
 use crate::invariants::{CheckResult, ensure};
@@ -37,6 +37,8 @@ struct Sites<'a> {
     /// Each server's copy of the site registry, which records the removed sites. It is replicated from the leader, and is lost
     /// with the disk.
     registries: BTreeMap<u8, RegistryView>,
+    /// The servers that each server has seen with the history of its latest forced recovery.
+    rejoined: BTreeMap<u8, Rejoined>,
     /// The secret with which each site signs its status messages. A signature is valid only between sites with equal secrets.
     secrets: [u8; 3],
     /// The site that is cut off from the others.
@@ -77,6 +79,7 @@ impl World {
         let mut sites = Sites {
             world: self,
             registries: servers_of(0).map(|sid| (sid, registry.clone())).collect(),
+            rejoined: BTreeMap::new(),
             secrets: [0; 3],
             isolated: None,
             serial: 0,

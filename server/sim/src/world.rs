@@ -22,6 +22,7 @@ use crate::context::Context;
 use crate::dice::Dice;
 use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::{DrillStep, Event};
+use crate::fault_injection::links_between;
 use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::FailoverExpectation;
 use crate::invariants::liveness::RECOVERY_MAX_US;
@@ -30,6 +31,7 @@ use crate::keeper_rollout::{KeeperSwitches, Rollout};
 use crate::net::Net;
 use crate::parameters::{Operation, Parameters, RunConfig};
 use crate::queue::{Queue, Us};
+use crate::routing::{Routing, Trust};
 use crate::server::Server;
 use crate::server::disk::{Crash, Interrupt};
 use crate::sim_bug::SimBug;
@@ -94,7 +96,7 @@ impl World {
         let servers = params.servers;
         let may_fork = matches!(
             params.operation,
-            Operation::Disasters | Operation::Exhaustion | Operation::Sites
+            Operation::Disasters | Operation::Exhaustion | Operation::Sites | Operation::Neighbours
         ) || params.operation.has_administrator();
         let mut cx = Context {
             q: Queue::new(),
@@ -107,6 +109,7 @@ impl World {
             keeper_dice: Parameters::keeper_dice(config.seed),
             keeper_switches: KeeperSwitches::new(params.keeper),
             has_crash_points: params.has_crash_points(),
+            routing: Routing::draw(params.operation, &mut Parameters::trust_dice(config.seed)),
             params,
             up: BTreeSet::new(),
             open_quorum_ports: BTreeSet::new(),
@@ -116,7 +119,6 @@ impl World {
             flush_us: BTreeMap::new(),
             hung_disks: BTreeMap::new(),
             port_loss: None,
-            stale_names: BTreeMap::new(),
             has_protocol_step: false,
             faults_enabled: true,
             blackout_armed: false,
@@ -183,6 +185,9 @@ impl World {
         if self.cx.params.operation == Operation::Sites {
             return self.run_sites();
         }
+        if self.cx.params.operation == Operation::Neighbours {
+            return self.run_neighbours();
+        }
         if self.cx.params.operation.has_administrator() {
             return self.run_runbooks();
         }
@@ -217,7 +222,8 @@ impl World {
             | Operation::Sites
             | Operation::Runbooks
             | Operation::Interruptions
-            | Operation::StaleLists => {}
+            | Operation::StaleLists
+            | Operation::Neighbours => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => {
                 self.cx.q.after(first_us, Event::BackUp);
@@ -257,9 +263,27 @@ impl World {
                 format!("a vote does not move: {}", self.describe())
             })?;
         }
+        self.admit_non_members();
         self.run_for(POST_RECOVERY_US)?;
         self.converge()?;
         self.read_back()
+    }
+
+    /// Gives all servers the secret, and reconnects those that a reconfiguration has left out, so that they converge too.
+    fn admit_non_members(&mut self) {
+        if !self.cx.params.reconfigs || self.cx.routing.trust == Trust::Secret {
+            return;
+        }
+        self.cx.routing.trust = Trust::Secret;
+        let checks = &self.cx.checks;
+        let voters = checks.configs.voters(checks.history.last_committed());
+        let (members, others): (Vec<u8>, Vec<u8>) = self
+            .sids()
+            .into_iter()
+            .partition(|sid| voters.contains(sid));
+        for (from, to) in links_between(&others, &members) {
+            self.cx.net.reset_between(&mut self.cx.q, from, to, 0);
+        }
     }
 
     /// Returns the ids of the servers that are running or will restart.
@@ -303,7 +327,7 @@ impl World {
         self.cx.slow_disks.clear();
         self.cx.hung_disks.clear();
         self.cx.port_loss = None;
-        self.cx.stale_names.clear();
+        self.cx.routing.stale_names.clear();
         self.cx.flush_us.clear();
         self.cx.net.heal();
         for links in std::mem::take(&mut self.partitions) {
@@ -608,7 +632,6 @@ impl World {
     /// Delivers an election message. If an administrator mistake has cloned a server, the clone sends under the original's id,
     /// and messages to that id reach both machines.
     fn deliver_election_message(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
-        let from = self.cx.server_id(from);
         let clone = self.cx.clone.filter(|clone| clone.id == to);
         for to in clone.map(|clone| clone.machine).into_iter().chain([to]) {
             let message = message.clone();

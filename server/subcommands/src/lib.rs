@@ -1,6 +1,7 @@
 //! The commands of `quorate` that run beside a server or on its files. None of them depends on the shell.
 
 pub mod backup;
+pub mod confirm;
 pub mod debian;
 pub mod drill;
 pub mod ensemble_status;

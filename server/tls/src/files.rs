@@ -19,7 +19,7 @@ use zk_wire::text_file::{check_text, decode_text};
 
 use super::store_format::{self, StoreFormat};
 use super::stores::{Identity, KeyStoreFault};
-use super::{jks, pem, pkcs12};
+use super::{jks, pem, pkcs12, secret};
 
 /// Maximum size of a key or trust store in bytes, so that a wrongly configured file cannot exhaust memory.
 const FILE_LEN_MAX: u64 = 4 << 20;
@@ -127,6 +127,9 @@ impl KeyFiles {
     /// Decodes the server's certificate chain and decrypts its private key.
     pub(super) fn identity(&self) -> Result<Identity, StoreError> {
         let store = &self.key;
+        if store.kind == Some(StoreKind::Secrets) {
+            return secret::identity(&store.content.raw).map_err(|why| store.error(why));
+        }
         match store.detect_format()? {
             StoreFormat::Pem => {
                 let file = self.chain.as_ref().unwrap_or(&store.content);
@@ -192,10 +195,15 @@ impl TrustFiles {
         let Some(store) = &self.trust else {
             return Ok(None);
         };
-        let trusted = match store.detect_format()? {
-            StoreFormat::Pem => certificates(&store.content),
-            StoreFormat::Jks => store.decode_with(jks::trusted),
-            StoreFormat::Pkcs12 => store.decode_with(pkcs12::trusted),
+        let trusted = match store.kind {
+            Some(StoreKind::Secrets) => {
+                secret::trusted(&store.content.raw).map_err(|why| store.error(why))
+            }
+            Some(StoreKind::Pem | StoreKind::Java) | None => match store.detect_format()? {
+                StoreFormat::Pem => certificates(&store.content),
+                StoreFormat::Jks => store.decode_with(jks::trusted),
+                StoreFormat::Pkcs12 => store.decode_with(pkcs12::trusted),
+            },
         };
         Ok(Some((store.content.path.as_path(), trusted?)))
     }

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Version};
+use zk_core::hosts::is_valid_for;
 
 use super::name::for_log;
 use super::trust_store::TrustStore;
@@ -30,6 +31,8 @@ pub(super) struct CertificateHosts {
     addresses: Vec<IpAddr>,
     /// Whether the certificate is X.509 version 1, which cannot have subject alternative names.
     pub(super) is_version_one: bool,
+    /// Whether the certificate comes from a CA that signs only servers.
+    pub(super) is_of_peer_ca: bool,
 }
 
 fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
@@ -48,6 +51,7 @@ impl CertificateHosts {
             return hosts;
         };
         hosts.is_version_one = leaf.version() == X509Version::V1;
+        hosts.is_of_peer_ca = quorate_x509::is_issued_by_peer_ca(der);
         let alternatives = leaf.subject_alternative_name().ok().flatten();
         for name in alternatives
             .iter()
@@ -75,6 +79,7 @@ impl CertificateHosts {
             .and_then(|name| name.as_str().ok());
         if let Some(name) = common_name
             && hosts.names.is_empty()
+            && !hosts.is_of_peer_ca
             && trusted
                 .issuers(der, intermediates)
                 .iter()
@@ -89,21 +94,24 @@ impl CertificateHosts {
         hosts
     }
 
+    /// Returns the names and the addresses.
+    pub(super) fn all(&self) -> Vec<String> {
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        self.names.iter().cloned().chain(addresses).collect()
+    }
+
     fn has(&self, host: &str) -> bool {
-        match host.parse::<IpAddr>() {
-            Ok(address) => self.addresses.contains(&address.to_canonical()),
-            Err(_) => self.names.iter().any(|name| matches_name(name, host)),
-        }
+        self.all().iter().any(|name| is_valid_for(name, host))
     }
 
     /// Checks that the certificate is valid for the dialed `host`. The error text completes a sentence that starts with
     /// "the certificate".
     pub(super) fn check_dialed(&self, host: &str) -> Result<(), String> {
-        if self.has(host) {
+        let all = self.all();
+        // A certificate that a server has derived from the secret names no host.
+        if self.has(host) || self.is_of_peer_ca && all.is_empty() {
             return Ok(());
         }
-        let addresses = self.addresses.iter().map(ToString::to_string);
-        let all: Vec<String> = self.names.iter().cloned().chain(addresses).collect();
         Err(format!(
             "is not valid for the host {host}, only for {}",
             for_log(&all.join(", "))
@@ -120,7 +128,7 @@ impl CertificateHosts {
         let address = address.to_canonical();
         let detail = match rule {
             ClientHostVerification::Unchecked => return Ok(()),
-            _ if self.addresses.contains(&address) => return Ok(()),
+            _ if self.is_of_peer_ca || self.addresses.contains(&address) => return Ok(()),
             ClientHostVerification::ByAddress => {
                 "; allowReverseDnsLookup=true also accepts a host name of this address"
             }
@@ -159,20 +167,6 @@ async fn resolves_to(name: &str, address: IpAddr) -> bool {
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
-/// Matches `host` against a certificate's DNS name. A wildcard counts only in the first of two or more labels, where it
-/// matches any part of that label.
-fn matches_name(pattern: &str, host: &str) -> bool {
-    let [pattern, host] =
-        [pattern, host].map(|name| name.trim_end_matches('.').to_ascii_lowercase());
-    let wildcard = || {
-        let ((first, domain), (label, host_domain)) =
-            (pattern.split_once('.')?, host.split_once('.')?);
-        let (prefix, suffix) = first.split_once('*')?;
-        Some(domain == host_domain && label.strip_prefix(prefix)?.ends_with(suffix))
-    };
-    pattern == host || wildcard() == Some(true)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,7 +178,7 @@ mod tests {
                 .iter()
                 .map(|address| address.parse().unwrap())
                 .collect(),
-            is_version_one: false,
+            ..CertificateHosts::default()
         }
     }
 

@@ -26,6 +26,7 @@ mod peers;
 mod pem;
 mod pkcs12;
 mod refusal;
+mod secret;
 mod store_format;
 mod stores;
 mod trust_store;

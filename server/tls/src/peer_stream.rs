@@ -10,11 +10,13 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio_rustls::TlsStream;
+use zk_core::trust::{Credential, PeerConnection};
 
 /// A plaintext or TLS connection between servers, which supports pushing back bytes that were already read.
 #[derive(Debug)]
 pub struct PeerStream {
     socket: PeerSocket,
+    credential: Credential,
     /// Bytes pushed back with `put_back`, which the next read returns first.
     unread: BytesMut,
 }
@@ -37,28 +39,55 @@ impl PeerStream {
     pub fn plain(stream: TcpStream) -> Self {
         Self {
             socket: PeerSocket::Plain(stream),
+            credential: Credential::None,
             unread: BytesMut::new(),
         }
     }
 
-    pub(super) fn tls(stream: TlsStream<TcpStream>) -> Self {
+    pub(super) fn tls(stream: TlsStream<TcpStream>, credential: Credential) -> Self {
         Self {
             socket: PeerSocket::Tls(Box::new(stream)),
+            credential,
             unread: BytesMut::new(),
+        }
+    }
+
+    /// Records that a SASL exchange has proved that the peer is a server.
+    #[must_use]
+    pub fn logged_in(self) -> Self {
+        Self {
+            credential: Credential::Server,
+            ..self
+        }
+    }
+
+    /// Returns the peer's address and credential.
+    #[must_use]
+    pub fn connection(&self) -> PeerConnection {
+        PeerConnection {
+            address: self.remote_ip(),
+            credential: self.credential.clone(),
+            ..PeerConnection::default()
+        }
+    }
+
+    fn tcp(&self) -> &TcpStream {
+        match &self.socket {
+            PeerSocket::Plain(stream) => stream,
+            PeerSocket::Tls(stream) => stream.get_ref().0,
         }
     }
 
     /// Returns the peer's IP address, or `None` if the socket is no longer connected.
     #[must_use]
     pub fn remote_ip(&self) -> Option<IpAddr> {
-        let socket = match &self.socket {
-            PeerSocket::Plain(stream) => stream,
-            PeerSocket::Tls(stream) => stream.get_ref().0,
-        };
-        socket
-            .peer_addr()
-            .ok()
-            .map(|address| address.ip().to_canonical())
+        Some(self.tcp().peer_addr().ok()?.ip().to_canonical())
+    }
+
+    /// Returns the IP address of this server's end.
+    #[must_use]
+    pub fn local_ip(&self) -> Option<IpAddr> {
+        Some(self.tcp().local_addr().ok()?.ip().to_canonical())
     }
 
     /// Pushes back bytes that were just read, so that the next read returns them again. Earlier pushed-back bytes must

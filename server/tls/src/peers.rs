@@ -8,12 +8,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_settings::{PeerTlsSettings, ServerHostVerification};
+use quorate_settings::{PeerTlsSettings, ServerHostVerification, StoreKind};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tracing::warn;
+use zk_core::trust::Credential;
 
 use super::accept::TlsAcceptor;
 use super::context::{ReloadableTls, TlsContext};
@@ -49,6 +50,14 @@ pub trait HandshakeFailures: std::fmt::Debug + Send + Sync {
 }
 
 impl PeerTls {
+    /// Returns the message for a failed handshake.
+    fn describe(&self, why: &str) -> String {
+        match self.settings.tls.key_store.kind == Some(StoreKind::Secrets) {
+            true => format!("TLS: {why}; check that both servers have the same quorate.secretFile"),
+            false => format!("TLS: {why}"),
+        }
+    }
+
     /// Whether peers' X.509 version 1 certificates are exempt from host name verification. They are if verification is
     /// on by default, not by an explicit setting, and this server's own version 1 certificate would fail it. Without
     /// the exemption, an ensemble with such certificates would lose quorum on upgrade.
@@ -75,6 +84,25 @@ impl PeerTls {
         self.settings.server_host_verification == ServerHostVerification::CheckedByDefault
             && other.is_version_one
             && stream.peer_addr().is_ok_and(names_peer)
+    }
+
+    /// Returns the credential that the trusted certificate `other` is. In an ensemble with version 1 certificates, one
+    /// that has the address of the connection need not name a member.
+    fn credential(
+        &self,
+        other: &CertificateHosts,
+        context: &TlsContext,
+        stream: &TcpStream,
+    ) -> Credential {
+        let has_address =
+            self.accepts_by_address(other, stream) && context.hosts(&context.chain).is_version_one;
+        if other.is_of_peer_ca {
+            Credential::Server
+        } else if self.must_verify_host(other, context) && !has_address {
+            Credential::Certificate(other.all())
+        } else {
+            Credential::None
+        }
     }
 }
 
@@ -150,7 +178,7 @@ impl PeerSecurity {
             return Ok(PeerStream::plain(stream));
         };
         let failed = |why: &str| {
-            let why = format!("TLS: {why}");
+            let why = tls.describe(why);
             tls.failures.outgoing(host, &why);
             why
         };
@@ -184,7 +212,8 @@ impl PeerSecurity {
                 ))
             })?;
         }
-        Ok(PeerStream::tls(stream.into()))
+        let credential = tls.credential(&hosts, &context, stream.get_ref().0);
+        Ok(PeerStream::tls(stream.into(), credential))
     }
 
     /// Detects TLS on an incoming connection from another server, and performs the handshake.
@@ -203,7 +232,7 @@ impl PeerSecurity {
             .ip()
             .to_canonical();
         let failed = |why: &str| {
-            let why = format!("TLS: {why}");
+            let why = tls.describe(why);
             tls.failures.incoming(from, &why);
             why
         };
@@ -238,12 +267,17 @@ impl PeerSecurity {
             .1
             .peer_certificates()
             .map(|chain| context.hosts(chain));
+        let credential =
+            (hosts.as_ref()).map(|hosts| tls.credential(hosts, &context, stream.get_ref().0));
         if let Some(hosts) = hosts.filter(|hosts| tls.must_verify_host(hosts, &context)) {
             let checked = hosts
                 .check_source(from, keys.client_host_verification)
                 .await;
             checked.map_err(|why| failed(&format!("{} {why}", PEER.certificate)))?;
         }
-        Ok(PeerStream::tls(stream.into()))
+        Ok(PeerStream::tls(
+            stream.into(),
+            credential.unwrap_or_default(),
+        ))
     }
 }

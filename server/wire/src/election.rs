@@ -1,10 +1,12 @@
 //! Messages of the election port: the connection header (`QuorumCnxManager`) and vote notifications
 //! (`FastLeaderElection`).
 
+use std::net::IpAddr;
+
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::error::DecodeError;
-use crate::ids::{Epoch, Round, Sid, Zxid};
+use crate::ids::{EnsembleId, Epoch, Round, Sid, Zxid};
 use crate::jute::{Reader, Writer};
 use crate::timeline::LineageClaim;
 
@@ -183,6 +185,50 @@ impl Notification {
 /// The body of a notification with an invalid server state, which Apache and Quorate skip without a warning.
 pub const IGNORED_NOTIFICATION: [u8; 40] = [0xff; 40];
 
+/// Marks the fields of a [`Greeting`].
+const GREETING_MAGIC: i32 = 0x5152_5433;
+
+/// The length of a greeting's filler. Other servers read it as a notification with an invalid state and no config.
+const GREETING_FILLER_LEN: usize = 44;
+
+/// The first message of a Quorate server on an election connection, which Apache skips without a warning.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Greeting {
+    /// The sender's ensemble id, if it has one.
+    pub ensemble: Option<EnsembleId>,
+    /// Distinguishes the sender's process from others with the same server id.
+    pub process: u64,
+    /// The sender's end of the connection, if its ports listen at that address.
+    pub address: Option<IpAddr>,
+}
+
+impl Greeting {
+    /// Encodes the greeting, without the frame's length prefix.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut w = Writer::with_capacity(128);
+        w.raw(&[0xff; GREETING_FILLER_LEN]);
+        w.i32(GREETING_MAGIC);
+        EnsembleId::encode(self.ensemble, &mut w);
+        w.i64(self.process.cast_signed());
+        w.string(&self.address.map(|ip| ip.to_string()).unwrap_or_default());
+        w.into_bytes()
+    }
+
+    /// Decodes a message. Returns `None` if it is no greeting.
+    #[must_use]
+    pub fn decode(body: &Bytes) -> Option<Self> {
+        let fields = body.strip_prefix(&[0xff; GREETING_FILLER_LEN])?;
+        let mut r = Reader::unlimited(body.slice_ref(fields));
+        r.i32().ok().filter(|magic| *magic == GREETING_MAGIC)?;
+        Some(Self {
+            ensemble: EnsembleId::decode(&mut r).ok()?,
+            process: r.i64().ok()?.cast_unsigned(),
+            address: r.string_required("address").ok()?.parse().ok(),
+        })
+    }
+}
+
 /// The header that the connecting server sends first on an election connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitialMessage {
@@ -284,6 +330,21 @@ fn parse_address(text: &str) -> Result<String, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn greeting_round_trips_and_is_no_notification() {
+        for (ensemble, address) in [(None, None), (Some(EnsembleId(7)), "fd00::1".parse().ok())] {
+            let greeting = Greeting {
+                ensemble,
+                process: u64::MAX,
+                address,
+            };
+            assert_eq!(Greeting::decode(&greeting.encode()), Some(greeting));
+            assert!(Notification::decode(greeting.encode()).is_err());
+        }
+        let ignored = Bytes::from_static(&IGNORED_NOTIFICATION);
+        assert_eq!(Greeting::decode(&ignored), None);
+    }
 
     fn notification() -> Notification {
         Notification {

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use crate::error::DecodeError;
+use crate::jute::{Reader, Writer};
+
 /// ZooKeeper transaction id: the epoch in the high 32 bits and a per-epoch counter in the low 32 bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zxid(u64);
@@ -184,5 +187,18 @@ pub struct Round(pub i64);
 impl fmt::Display for Round {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+/// A hash of the setting `quorate.ensembleId`, by which servers recognize those of another ensemble.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EnsembleId(pub u64);
+
+impl EnsembleId {
+    pub(crate) fn encode(id: Option<Self>, w: &mut Writer) {
+        w.i64(id.map_or(0, |id| id.0.cast_signed()));
+    }
+
+    pub(crate) fn decode(r: &mut Reader) -> Result<Option<Self>, DecodeError> {
+        Ok(Some(Self(r.i64()?.cast_unsigned())).filter(|id| id.0 != 0))
     }
 }

@@ -31,5 +31,5 @@ pub const APACHE_VERSION: &str = "3.9.7";
 
 pub use data::{Acl, Id, Stat, StatPersisted};
 pub use error::DecodeError;
-pub use ids::{Epoch, Round, SessionId, Sid, Xid, Zxid};
+pub use ids::{EnsembleId, Epoch, Round, SessionId, Sid, Xid, Zxid};
 pub use secret::Secret;

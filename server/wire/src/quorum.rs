@@ -44,6 +44,8 @@ const CAPACITY: i32 = 1109;
 const COMMIT_IF_LOGGED: i32 = 1110;
 
 const SEGMENT_END: i32 = 1111;
+/// Packet type of [`Packet::Unlisted`].
+const UNLISTED: i32 = 1112;
 
 /// A packet between the leader and a learner. Types above 1100 are Quorate extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,6 +152,9 @@ pub enum Packet {
     /// Rejects a learner because another running server has its id. Replaces LEADERINFO (type 1105, a Quorate
     /// extension).
     DuplicateId,
+    /// Tells a learner that it gets no data until it is a member. Repeated in place of PING, and answered like one (type
+    /// 1112, a Quorate extension).
+    Unlisted,
     /// Rejects a learner whose data is from a later epoch than that of the live quorum. Replaces LEADERINFO (type 1106,
     /// a Quorate extension).
     ForeignHistory,
@@ -311,6 +316,7 @@ impl Packet {
             }
             Self::Heartbeat(beat) => (HEARTBEAT, 0, Some(beat.encode()), None),
             Self::Sessions(packet) => (SESSIONS, 0, Some(packet.encode()), None),
+            Self::Unlisted => simple(UNLISTED, Zxid::ZERO),
             Self::DuplicateId => simple(DUPLICATE_ID, Zxid::ZERO),
             Self::ForeignHistory => simple(FOREIGN_HISTORY, Zxid::ZERO),
             Self::History(history) => (
@@ -454,6 +460,7 @@ impl Packet {
             }
             (COMMIT_IF_LOGGED, PacketSource::Leader) => Self::CommitIfLogged(zxid),
             (SEGMENT_END, PacketSource::Leader) => Self::SegmentEnd(zxid),
+            (UNLISTED, PacketSource::Leader) => Self::Unlisted,
             (DUPLICATE_ID, PacketSource::Leader) => Self::DuplicateId,
             (FOREIGN_HISTORY, PacketSource::Leader) => Self::ForeignHistory,
             (HISTORY, PacketSource::Leader) => {

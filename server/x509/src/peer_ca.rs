@@ -111,7 +111,10 @@ mod tests {
     #[test]
     fn public_key_of_a_known_secret_never_changes() {
         let key = ca("one").0.key().public_key_pem();
-        assert_eq!(key.lines().nth(1), Some("MCowBQYDK2VwAyEA+Zy2WqOkWK2NXFgMikx178bwAa4kcmR3x/zCbR5WNDs="));
+        assert_eq!(
+            key.lines().nth(1),
+            Some("MCowBQYDK2VwAyEA+Zy2WqOkWK2NXFgMikx178bwAa4kcmR3x/zCbR5WNDs=")
+        );
     }
 
     #[test]

@@ -139,6 +139,8 @@ create_machine() {
         mount -t tmpfs tmpfs /run"
 }
 
+head -c 32 /dev/urandom | base64 >secret
+
 # install_server ID [LINE]: follows the installation steps, with one more line in zoo.cfg.
 install_server() {
     on "$1" "$(block 'Install three machines' 1)"

@@ -299,6 +299,9 @@ fn client_frames() -> Vec<Vec<u8>> {
 fn quorum_packets() -> Vec<Packet> {
     let zxid = Zxid::new(Epoch(1), 1);
     let learner = LearnerInfo {
+        waits_for_listing: false,
+        ensemble: None,
+        config: None,
         accepted_epoch: Epoch(0),
         sid: STRANGER,
         config_version: 0,

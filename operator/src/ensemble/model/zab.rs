@@ -114,7 +114,7 @@ struct Process {
     /// Whether the server may take part in Zab. In a multi-cluster ensemble it must first check its peers for a forked history.
     is_admitted: bool,
     /// The reported reason for not serving: `conflict` if the server has transactions that a leader on another branch of a forked
-    /// history lacks, or `awaiting-site` if it waits at startup for the servers of a newer branch.
+    /// history lacks, or `awaiting-site` if it waits at startup for a silent site or the servers of a newer branch.
     blocker: Option<&'static str>,
 }
 

@@ -123,6 +123,11 @@ pub(crate) enum Wait {
          spec.site.removedSites"
     )]
     Lease { site: String, step: String },
+    #[error(
+        "waiting until site {0} answers, because this site would not serve after a restart without it; if that site is \
+         gone for good, add it to spec.site.removedSites"
+    )]
+    Standby(String),
     #[error("waiting until this site's previous step is complete")]
     OwnStep,
     /// Holds the message of the condition `VotesMovable`, or a similar one.

@@ -56,7 +56,7 @@ pub(crate) enum Participation {
 pub(crate) enum Right {
     /// The server is a witness.
     Full,
-    /// The server is empty, and counts as a witness as long as it knows of no history.
+    /// The server is empty. It counts as a witness once it has heard every voter, and knows of no history.
     Founding,
     /// The server is no witness. It supports a candidate whose history reaches `floor`, once it has heard every voter
     /// that could have a better one.

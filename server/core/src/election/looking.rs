@@ -133,7 +133,7 @@ impl Looking {
             next_round_at: now.plus(NEXT_ROUND_MIN_MS),
             next_round_ms: NEXT_ROUND_MIN_MS,
             since: now,
-            suffrage: Suffrage::new(entrant.right, entrant.history, entrant.new_voters, now),
+            suffrage: Suffrage::new(entrant.right, entrant.history, entrant.new_voters),
             senders: BTreeMap::new(),
             restored: entrant.restored,
             is_joining: false,
@@ -230,10 +230,8 @@ impl Looking {
             .resend_at
             .min(self.next_round_at)
             .min(self.report.next_at);
-        [self.finalize_at, self.suffrage.deadline()]
-            .into_iter()
-            .flatten()
-            .fold(at, Mono::min)
+        self.finalize_at
+            .map_or(at, |finalize_at| at.min(finalize_at))
     }
 
     /// Whether to reply to `from` with this server's proposal because the vote in `n` is for the same round and worse.
@@ -299,15 +297,16 @@ impl Looking {
         }
     }
 
-    /// Applies `change` to the conditions of this server's vote. If that affects the vote, sends it and returns true.
+    /// Records `n` in the conditions of this server's vote. If that affects the vote, sends it and returns true.
     fn update_suffrage(
         &mut self,
-        change: impl FnOnce(&mut Suffrage),
+        from: Sid,
+        n: &Notification,
         ensemble: &Ensemble,
         out: &mut Outputs,
     ) -> bool {
         let before = (self.revealed(), self.suffrage.right());
-        change(&mut self.suffrage);
+        self.suffrage.hear(from, n);
         self.suffrage.count_present(self.me, ensemble);
         let has_changed = before != (self.revealed(), self.suffrage.right());
         if has_changed {
@@ -366,9 +365,6 @@ impl Looking {
         out: &mut Outputs,
     ) -> Option<Outcome> {
         self.report.tick(now);
-        if self.update_suffrage(|suffrage| suffrage.tick(now), ensemble, out) {
-            return self.tally(ensemble, now);
-        }
         if self.finalize_at.is_some_and(|at| at <= now) {
             let leader = self.proposal.leader?;
             return Some(Outcome {
@@ -403,7 +399,7 @@ impl Looking {
     ) -> Option<Outcome> {
         self.foreign.remove(&from);
         self.senders.insert(from, n.sender);
-        let has_changed = self.update_suffrage(|suffrage| suffrage.hear(from, n), ensemble, out);
+        let has_changed = self.update_suffrage(from, n, ensemble, out);
         let outcome = self.count_vote(from, n, ensemble, now, out);
         outcome.or_else(|| has_changed.then(|| self.tally(ensemble, now)).flatten())
     }

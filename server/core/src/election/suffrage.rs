@@ -1,8 +1,8 @@
 //! Withholds a server's vote until the other voters' notifications satisfy its [`Right`].
 //!
 //! Apache servers count every vote, so a server that is no witness shows its vote only when all voters are present, or
-//! when witnesses in every quorum know it to be a new voter. A majority of empty servers founds a new ensemble, unless
-//! they hear of a history.
+//! when witnesses in every quorum know it to be a new voter. So empty servers found a new ensemble only if all voters
+//! are present, and none has a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,6 @@ use zk_wire::{Epoch, Round, Sid, Zxid};
 use super::eligibility::Right;
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
-use crate::time::Mono;
-
-/// Time in ms for which empty servers try to reach all voters before a majority founds a new ensemble.
-const FOUNDING_DELAY_MS: u64 = 2_000;
 
 /// Whether the sender of `n`, or its candidate, has or had data.
 pub(super) fn shows_history(n: &Notification) -> bool {
@@ -33,8 +29,6 @@ pub(super) struct Suffrage {
     sender: Option<SenderHistory>,
     /// The added voters that no leader has synchronized yet.
     new_voters: BTreeSet<Sid>,
-    /// The end of the founding delay, until it has passed.
-    founds_at: Option<Mono>,
     /// The voters that take part in the election.
     present: BTreeMap<Sid, Participant>,
     /// Whether a voter that is absent cannot have the only copy of a committed transaction.
@@ -54,14 +48,11 @@ impl Suffrage {
         right: Right,
         sender: Option<SenderHistory>,
         new_voters: BTreeSet<Sid>,
-        now: Mono,
     ) -> Self {
         Self {
             right,
             sender,
             new_voters,
-            founds_at: (right == Right::Founding && sender.is_some())
-                .then(|| now.plus(FOUNDING_DELAY_MS)),
             present: BTreeMap::new(),
             has_heard_enough: false,
         }
@@ -83,14 +74,6 @@ impl Suffrage {
             is_recipient_new: self.new_voters.contains(&to),
             ..sender
         })
-    }
-
-    pub(super) fn deadline(&self) -> Option<Mono> {
-        self.founds_at
-    }
-
-    pub(super) fn tick(&mut self, now: Mono) {
-        self.founds_at.take_if(|at| *at <= now);
     }
 
     /// Records a notification from the voter `from`.
@@ -127,7 +110,7 @@ impl Suffrage {
     pub(super) fn reveal(&self, proposal: Vote) -> Vote {
         let may_reveal = match self.right {
             Right::Full => true,
-            Right::Founding => self.has_heard_enough || self.founds_at.is_none(),
+            Right::Founding => self.has_heard_enough || self.sender.is_none(),
             Right::Conditional { floor } => self.has_heard_enough && proposal.zxid >= Some(floor),
             Right::None => false,
         };

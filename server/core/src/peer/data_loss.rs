@@ -30,6 +30,7 @@ impl Peer {
             .or_else(|| self.local.conflict())
             .or_else(|| self.split_history())
             .or_else(|| self.missing_witness())
+            .or_else(|| self.first_start())
             .or_else(|| self.local.duplicate.blocker())
     }
 
@@ -115,6 +116,20 @@ impl Peer {
             incomplete,
             absent: voters(None),
         })
+    }
+
+    /// Describes a first start that lacks some voters, although the running ones would be a quorum.
+    fn first_start(&self) -> Option<Blocker> {
+        let (Role::Looking(looking), local) = (&self.role, &self.local) else {
+            return None;
+        };
+        let is_absent = |sid: &Sid| self.is_witness(*sid).is_none();
+        let absent: Vec<Sid> = local.ensemble.voters().filter(is_absent).collect();
+        let is_blocked = looking.is_founding()
+            && !absent.is_empty()
+            && looking.is_overdue(local.awake.now())
+            && local.ensemble.is_quorum_of(|sid| !absent.contains(&sid));
+        is_blocked.then_some(Blocker::FirstStart { absent })
     }
 
     /// Whether the voter `sid` is a witness; `None` if it does not take part in the current election.

@@ -10,12 +10,14 @@ use crate::io::{DiskOp, Output, Outputs};
 use crate::request::older_releases::is_from_3_4;
 use crate::status::{ElectionStatus, PeerEvent, Phase};
 use crate::time::{Mono, Now};
+use crate::trust::{Credential, Distrust, PeerConnection};
 use crate::zab::leader::{Leading, RoleOver, fail};
 use crate::zab::learner::Learner;
 
 use super::Peer;
 use super::role::Role;
 use crate::local::Local;
+use crate::local::strangers::report_refusal;
 
 impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
@@ -194,15 +196,36 @@ impl Peer {
         }
     }
 
-    /// Handles an election notification: feeds it to this server's election, or tells a looking sender the current
-    /// vote.
-    pub(super) fn notification(
+    /// Handles an election notification, unless it comes from a stranger. An unlisted server is answered, so that it can
+    /// wait at the leader.
+    pub(super) fn screen_notification(
         &mut self,
         from: Sid,
-        n: &Notification,
+        mut n: Notification,
+        connection: &PeerConnection,
         now: Now,
         out: &mut Outputs,
     ) {
+        let reason = match self.local.check_voter(from, &n, connection) {
+            // Neither the holder of a client's certificate nor the copy of a `zoo.cfg` may replace the members.
+            Err(Distrust::Unlisted)
+                if connection.credential != Credential::None
+                    || n.sender.is_some_and(|sender| !sender.exists) =>
+            {
+                n.config = Some(self.local.ensemble.text().to_owned());
+                return self.notification(from, &n, now, out);
+            }
+            Ok(()) | Err(Distrust::Unlisted) => return self.notification(from, &n, now, out),
+            Err(reason) => reason,
+        };
+        report_refusal(from, connection, reason, out);
+        let (sid, number) = (from, connection.number);
+        out.push(Output::CloseElection { sid, number });
+    }
+
+    /// Handles an election notification: feeds it to this server's election, or tells a looking sender the current
+    /// vote.
+    fn notification(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
         let is_looking = n.state == ServerState::Looking;
         // The elected leader has started a new election. Stop following it now, because this server may never notice
         // that the quorum connection to it has closed.

@@ -1,27 +1,47 @@
 //! Connects the fence of a site to the roles: it ends a role, delays the next one, and persists a yield.
 
-use zk_wire::Zxid;
 use zk_wire::timeline::Timeline;
+use zk_wire::{Sid, Zxid};
 
 use super::Peer;
 use super::role::Role;
 use crate::io::{Output, Outputs};
-use crate::site::{Effect, Fence, SiteInput, Standing};
+use crate::site::{Effect, Fence, RegistryView, Rejoined, SiteInput, Standing, awaited_sites};
 use crate::status::PeerEvent;
 use crate::time::Now;
 
 impl Peer {
+    /// Tells a starting server the registered `sites`, each as the list of its servers. It takes no role until those have
+    /// answered that may have replaced it. `requires_contact` is the setting `quorate.site.requireContact`, if there is one.
+    pub fn await_sites(
+        &mut self,
+        sites: Vec<Vec<Sid>>,
+        rejoined: &Rejoined,
+        requires_contact: Option<bool>,
+    ) {
+        let own = Standing::new(&self.status(), RegistryView::default());
+        let awaited = awaited_sites(&own, sites, rejoined, requires_contact);
+        self.local.fence.await_sites(awaited);
+    }
+
     pub(super) fn site_input(&mut self, input: SiteInput, now: Now, out: &mut Outputs) {
         match input {
             SiteInput::Unanswered(sid) => {
                 self.update_fence(|fence| fence.unanswered(sid), now, out)
             }
             SiteInput::AllAnswered => self.update_fence(Fence::all_answered, now, out),
+            SiteInput::NoPromotion => {
+                self.update_fence(|fence| fence.await_sites(Vec::new()), now, out)
+            }
             SiteInput::Statement {
                 other,
+                host,
                 is_signed,
                 registry,
             } => {
+                if is_signed {
+                    self.local.record_site_server(other.sid, host);
+                }
                 let own = Standing::new(&self.status(), registry);
                 let proposed = self.local.ensemble.proposed();
                 let awaits_config = own.serves && self.role.leading().is_none()

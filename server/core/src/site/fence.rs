@@ -21,15 +21,19 @@ pub enum SiteInput {
     Statement {
         /// The other server's statement.
         other: Box<Standing>,
+        /// The other server's host.
+        host: String,
         /// Whether the statement is signed with this server's secret.
         is_signed: bool,
         /// This server's copy of the registry.
         registry: RegistryView,
     },
-    /// A server of another site has given no statement, and its site must not be presumed dead.
+    /// A server of another site has refused the call without a statement.
     Unanswered(Sid),
     /// A server of each other site has given a statement since the start.
     AllAnswered,
+    /// A person confirms that no site was promoted which has not answered.
+    NoPromotion,
 }
 
 /// An action that the server must take because of a statement.
@@ -78,6 +82,8 @@ pub(crate) struct Fence {
     round_ms: u64,
     /// Whether this process has served. As a voter, it then does not yield while its side holds an election.
     pub(crate) has_served: bool,
+    /// The sites that must answer before this process first takes a role, each as the list of its servers.
+    awaited: Vec<Vec<Sid>>,
     /// The own config version with which this server was first found to be behind, and the time.
     behind: Option<(i64, Mono)>,
 }
@@ -98,6 +104,7 @@ impl Fence {
             state: State::Open,
             round_ms: round_ms.unwrap_or(0),
             has_served: false,
+            awaited: Vec::new(),
             behind: None,
         };
         match round_ms {
@@ -113,6 +120,11 @@ impl Fence {
         if matches!(self.state, State::Comparing { .. }) {
             self.begin_round(now);
         }
+    }
+
+    /// Makes the first round last until a server of each of `sites` has answered, or this server's side serves.
+    pub(crate) fn await_sites(&mut self, sites: Vec<Vec<Sid>>) {
+        self.awaited = sites;
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -135,7 +147,11 @@ impl Fence {
             State::Comparing {
                 round_ends: None,
                 findings,
-            } => objection(findings).map(|other| Blocker::AwaitingSite { other }),
+            } => match objection(findings) {
+                Some(other) => Some(Blocker::AwaitingSite { other }),
+                None => (self.awaited.iter().flatten().next())
+                    .map(|&other| Blocker::SilentSite { other }),
+            },
             State::Yielded => Some(Blocker::Yielded),
             State::Comparing { .. } | State::Open | State::Superseded => None,
         }
@@ -192,7 +208,8 @@ impl Fence {
         let has = |wanted| findings.values().any(|finding| *finding == wanted);
         if has(Finding::Rival) && !has(Finding::Ally) {
             self.state = State::Yielded;
-        } else if objection(findings).is_none() {
+        } else if objection(findings).is_none() && (self.awaited.is_empty() || has(Finding::Ally)) {
+            self.awaited.clear();
             self.state = State::Open;
         }
     }
@@ -207,7 +224,12 @@ impl Fence {
     ) -> Option<Effect> {
         self.record(other.sid, None);
         let has_configs = !own.config.servers.is_empty() && !other.config.servers.is_empty();
-        let is_relevant = has_configs && !other.has_yielded && own.identity.trusts(&other.identity);
+        let is_trusted = own.identity.trusts(&other.identity);
+        // A stranger may have the address of the site, and an empty server knows nothing of a promotion.
+        if has_configs && (is_signed || is_trusted) {
+            self.awaited.retain(|site| !site.contains(&other.sid));
+        }
+        let is_relevant = has_configs && !other.has_yielded && is_trusted;
         if !is_relevant || matches!(self.state, State::Superseded) {
             return None;
         }

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, ServerSpec, is_wildcard};
 
-use super::hosts::{is_local_to, same_host};
 use super::standing::Identity;
+use crate::hosts::{is_local_to, same_host};
 
 /// The server that is to run with a config.
 #[derive(Debug, Clone, Copy)]

@@ -7,6 +7,9 @@ use zk_wire::{Sid, Zxid};
 /// The command with which a person accepts a loss of data.
 pub const ACCEPT_LOSS: &str = "quorate accept-loss DATA_DIR";
 
+/// The command with which a person confirms that no other site was promoted.
+pub const CONFIRM_NO_PROMOTION: &str = "quorate confirm-no-promotion --data-dir DATA_DIR";
+
 /// A reason why a server does not serve, where Apache ZooKeeper would continue at the risk of losing writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Blocker {
@@ -14,6 +17,11 @@ pub enum Blocker {
     MissingWitness {
         /// The running voters that are empty or damaged, with the longest readable history first.
         incomplete: Vec<Sid>,
+        /// The voters that do not take part in the election.
+        absent: Vec<Sid>,
+    },
+    /// A quorum of empty servers is running, and an absent voter may have the ensemble's data.
+    FirstStart {
         /// The voters that do not take part in the election.
         absent: Vec<Sid>,
     },
@@ -39,6 +47,11 @@ pub enum Blocker {
     Yielded,
     /// Another site may have continued the history without this server.
     AwaitingSite {
+        /// A server of that site.
+        other: Sid,
+    },
+    /// Another site has not answered since this server started, and may have been promoted.
+    SilentSite {
         /// A server of that site.
         other: Sid,
     },
@@ -82,6 +95,19 @@ impl fmt::Display for Blocker {
                     ". To continue without those writes, run `{ACCEPT_LOSS}` on {incomplete}{in_order}"
                 )
             }
+            Self::FirstStart { absent } => write!(
+                f,
+                "no leader can be elected safely: the running servers are empty, and {0} may have the ensemble's data. \
+                 A first start needs all voters, so start {0}. Only if no voter has data, you can instead create the \
+                 file `initialize` in dataDir of each running voter, and restart it",
+                servers(absent)
+            ),
+            Self::SilentSite { other } => write!(
+                f,
+                "this server does not serve, because the site of server {other} has not answered since the start, and \
+                 may have been promoted. Bring that site or the network back. If you are sure that no other site was \
+                 promoted, run `{CONFIRM_NO_PROMOTION}` on each waiting server"
+            ),
             Self::Conflict {
                 leader,
                 forked: Some(forked),
@@ -109,8 +135,8 @@ impl fmt::Display for Blocker {
             Self::AwaitingSite { other } => write!(
                 f,
                 "this server does not serve, because the site of server {other} may have continued without it. Check \
-                 that both have the same secret, and that it answers if quorate.site.requireContact is set. To keep \
-                 that site's history, bring its quorum back. To keep this one, stop that site and restart this server"
+                 that both have the same secret. To keep that site's history, bring its quorum back. To keep this one, \
+                 stop that site and restart this server"
             ),
             Self::Conflict { leader, nodes, .. } => write!(
                 f,

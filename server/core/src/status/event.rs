@@ -451,6 +451,20 @@ pub enum PeerEvent {
         /// The time after which the limit ends even if the learner has not caught up.
         for_ms: u64,
     },
+    /// This server refuses another one, or withholds its data from it. Repeated while that server keeps asking.
+    PeerRefused {
+        /// The id that the other server claims.
+        sid: Sid,
+        /// The other server's address, if it is known.
+        address: Option<std::net::IpAddr>,
+        /// The cause, with the remedy.
+        reason: crate::trust::Distrust,
+    },
+    /// The leader withholds its data, because this server is no member. Repeated while that lasts.
+    Unlisted {
+        /// The leader's host.
+        host: String,
+    },
     /// This server has refused a learner whose id belongs to another running server.
     DuplicateRefused {
         /// The duplicated server id.

@@ -38,6 +38,7 @@ mod sync_pacing;
 mod timeline;
 mod touch_reports;
 mod transfer;
+mod unlisted;
 mod witnesses;
 mod write_request;
 
@@ -55,6 +56,7 @@ use crate::local::custody::Refusal;
 use crate::local::disk::OnDurable;
 use crate::status::Phase;
 use crate::time::{Mono, Now};
+use crate::trust::PeerConnection;
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
 
@@ -306,14 +308,21 @@ impl Leading {
     }
 
     /// Registers a new learner connection.
-    pub(crate) fn connected(&mut self, id: LinkId, local: &Local, now: Now) {
+    pub(crate) fn connected(
+        &mut self,
+        id: LinkId,
+        connection: PeerConnection,
+        local: &Local,
+        now: Now,
+    ) {
         // The initial timeout is generous, because the handshake and synchronization together may take `initLimit`
         // ticks.
         let silent_at = now
             .mono
             .plus(local.ticks(local.cfg.init_limit + local.cfg.sync_limit));
         let pulse = FailureDetector::new(&local.awake);
-        self.links.insert(id, Link::new(silent_at, pulse, now.mono));
+        self.links
+            .insert(id, Link::new(connection, silent_at, pulse, now.mono));
     }
 
     /// Handles the end of a learner's connection. A leader deposed by a reconfiguration ends its role here, once too
@@ -361,6 +370,17 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         self.record_activity(id, local, now);
+        self.dispatch_packet(id, packet, local, now, out)
+    }
+
+    fn dispatch_packet(
+        &mut self,
+        id: LinkId,
+        packet: Packet,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
         let Some(link) = self.links.get(&id) else {
             self.lease_link_packet(id, &packet, local, now, out);
             return Ok(());
@@ -370,6 +390,10 @@ impl Leading {
         if let (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info)) =
             (state, &packet)
         {
+            let is_observer = matches!(packet, Packet::ObserverInfo(_));
+            if !self.admit_learner(id, (info, is_observer), local, out) {
+                return self.admit_non_witnesses(local, now, out);
+            }
             self.record_timeline(id, info, local, out);
         }
         let outcome = match (state, packet) {
@@ -414,6 +438,15 @@ impl Leading {
                 LinkState::ExpectNewLeaderAck | LinkState::AwaitActivation,
                 Packet::PingReply { .. },
             ) if reports_progress => Ok(()),
+            // The reply to `Packet::Unlisted`. The learner may have been listed meanwhile.
+            (
+                LinkState::AwaitListing
+                | LinkState::AwaitOlderLink(_)
+                | LinkState::AwaitEpoch
+                | LinkState::ExpectAckEpoch
+                | LinkState::Rejected,
+                Packet::PingReply { .. },
+            ) => Ok(()),
             (LinkState::Serving, packet) => return self.serve_packet(id, packet, local, now, out),
             (state, packet) => Err(format!("{packet:?} while {state:?}")),
         };
@@ -490,6 +523,7 @@ impl Leading {
         }
         if !self.standalone && self.ping_at <= now.mono {
             self.ping_at = now.mono.plus((local.cfg.tick_ms / 2).max(1));
+            self.review_learners(local, now, out)?;
             self.ping_links(local, now, out);
             self.ping_lease_links(local, out);
             if self.quorum_check_at <= now.mono {
@@ -562,7 +596,10 @@ impl Leading {
     }
 
     fn check_quorum(&self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
-        let connected = self.followers(Link::is_serving).chain([self.me]);
+        // A voter that is being added may still be synchronizing.
+        let is_joining = |sid| !local.ensemble.is_committed_voter(sid);
+        let counts = |link: &Link| link.is_serving() || link.sid.is_some_and(is_joining);
+        let connected = self.followers(counts).chain([self.me]);
         if self.stage.broadcast().is_none() || local.ensemble.is_quorum(connected) {
             return Ok(());
         }

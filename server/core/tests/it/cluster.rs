@@ -28,6 +28,8 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
     PeerConfig {
         sid,
         joining: None,
+        ensemble_id: None,
+        admits_unlisted: true,
         site_round_ms: None,
         membership: Some(membership),
         proposed: None,
@@ -107,6 +109,8 @@ pub(crate) struct Cluster {
     pub(crate) autocreate: bool,
     /// The role with which a server joins if it is not in the membership.
     pub(crate) outside: Role,
+    /// Whether members that start later admit unlisted servers, as they do those with the ensemble's secret.
+    pub(crate) admits_unlisted: bool,
     /// Reconfiguration settings for members that start later.
     pub(crate) reconfig: ReconfigSettings,
     /// Session settings for members that start later.
@@ -191,6 +195,7 @@ impl Cluster {
             text: config.to_owned(),
             autocreate: true,
             outside: Role::Participant,
+            admits_unlisted: true,
             reconfig: ReconfigSettings::default(),
             sessions: SessionModes::default(),
             kinds: NodeSettings::default(),
@@ -247,6 +252,7 @@ impl Cluster {
         let config = PeerConfig {
             joining: (!membership.servers.contains_key(&id)).then_some(self.outside),
             proposed: kept.and_then(|c| c.proposed),
+            admits_unlisted: self.admits_unlisted,
             sync_limit: self.sync_limit,
             heartbeat_timeout_ms: self.heartbeat_timeout_ms,
             auth: self.auth.clone(),
@@ -394,8 +400,14 @@ impl Cluster {
                     for (sid, member) in &self.members {
                         if member.copy_of.unwrap_or(*sid) == to {
                             let notification = notification.clone();
-                            self.queue
-                                .push_back((*sid, Input::Notification { from, notification }));
+                            self.queue.push_back((
+                                *sid,
+                                Input::Notification {
+                                    from,
+                                    notification,
+                                    connection: Default::default(),
+                                },
+                            ));
                         }
                     }
                 }
@@ -405,6 +417,7 @@ impl Cluster {
                 Output::ObserverPort { open } => {
                     self.members.get_mut(&me).unwrap().observer_port = open;
                 }
+                Output::CloseElection { sid, .. } => panic!("server {me} refuses server {sid}"),
                 Output::Probe { sid, .. } if self.unreachable_port == Some(sid.0) => {}
                 Output::Probe { sid, .. } => self.queue.push_back((me, Input::Reached { sid })),
                 Output::DialLeader {
@@ -560,8 +573,13 @@ impl Cluster {
                 let other = LinkId(self.next_link);
                 self.next_link += 2;
                 self.links.push((me, link, leader, other));
-                self.queue
-                    .push_back((leader, Input::LearnerConnected { link: other }));
+                self.queue.push_back((
+                    leader,
+                    Input::LearnerConnected {
+                        link: other,
+                        connection: Box::default(),
+                    },
+                ));
                 self.queue.push_back((me, Input::LeaderConnected { link }));
             } else if until <= self.now_ms {
                 self.queue.push_back((me, Input::LinkClosed { link }));

@@ -25,7 +25,7 @@ fn server_without_a_quorum_reports_unreachable_voters_with_backoff() {
         })
         .collect();
     let away = Some(31_000);
-    assert_eq!(seen, [(1, Some(1), None), (2, None, away), (3, None, away)]);
+    assert_eq!(seen, [(1, None, None), (2, None, away), (3, None, away)]);
 }
 
 #[test]

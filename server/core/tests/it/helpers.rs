@@ -38,6 +38,13 @@ pub(crate) fn start(c: &mut Cluster, sids: &[i64]) {
     c.run(10_000);
 }
 
+/// Starts an empty majority, and lets it found an ensemble without the other voters.
+pub(crate) fn found(c: &mut Cluster, sids: &[i64]) {
+    sids.iter().for_each(|sid| c.start(*sid));
+    sids.iter().for_each(|sid| c.bootstrap(*sid));
+    c.run(10_000);
+}
+
 pub(crate) fn create(path: &str, flags: i32) -> Request {
     create_with(path, vec![Acl::world(31)], flags)
 }

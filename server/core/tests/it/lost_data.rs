@@ -5,7 +5,7 @@ use zk_wire::Sid;
 use zk_wire::recovery::SetAside;
 
 use crate::cluster::Cluster;
-use crate::helpers::{THREE, has, start, three, write};
+use crate::helpers::{THREE, found, has, start, three, write};
 
 fn accept_loss(c: &mut Cluster, sid: i64) {
     c.deliver((Sid(sid), Input::AcceptLoss));
@@ -43,9 +43,14 @@ fn last_voter_with_data_replicates_it_to_wiped_voters_once_all_voters_are_up() {
 }
 
 #[test]
-fn an_empty_majority_founds_an_ensemble_that_survives_a_restart_without_writes() {
+fn first_start_waits_for_all_voters_and_survives_a_restart_without_writes() {
     let mut c = Cluster::new(THREE);
     start(&mut c, &[1, 2]);
+    let absent = vec![Sid(3)];
+    assert_eq!(c.status(1).blocker, Some(Blocker::FirstStart { absent }));
+    assert_eq!(c.leader(), None);
+    start(&mut c, &[3]);
+    c.kill(3);
     c.kill(1);
     c.kill(2);
     start(&mut c, &[1, 2]);
@@ -64,7 +69,7 @@ fn server_with_data_refuses_a_newly_founded_ensemble_whatever_its_epoch_and_zxid
         write(&mut c, 3, "/acked");
         (1..=3).for_each(|sid| c.kill(sid));
         (1..=2).for_each(|sid| c.wipe(sid));
-        start(&mut c, &[1, 2]);
+        found(&mut c, &[1, 2]);
         (0..9).for_each(|n| write(&mut c, 1, &format!("/new{n}")));
         (0..new_elections).for_each(|_| restart(&mut c, &[1, 2]));
         start(&mut c, &[3]);
@@ -109,8 +114,10 @@ fn server_without_history_metadata_rejoins_its_own_ensemble_and_refuses_a_newly_
         c.put_disk(3, c.disk(3).unmarked());
         if is_new {
             (1..=2).for_each(|sid| c.wipe(sid));
+            found(&mut c, &[1, 2]);
+        } else {
+            start(&mut c, &[1, 2]);
         }
-        start(&mut c, &[1, 2]);
         (0..9).for_each(|n| write(&mut c, 1, &format!("/new{n}")));
         start(&mut c, &[3]);
         assert_eq!((refuses(&c, 3), c.status(3).serving), (is_new, !is_new));
@@ -278,7 +285,7 @@ fn server_to_which_no_client_has_written_follows_another_ensemble_unasked() {
     c.connect(3, None);
     (1..=3).for_each(|sid| c.kill(sid));
     (1..=2).for_each(|sid| c.wipe(sid));
-    start(&mut c, &[1, 2]);
+    found(&mut c, &[1, 2]);
     write(&mut c, 1, "/new");
     start(&mut c, &[3]);
     assert!(has(&mut c, 3, "/new"));

@@ -58,4 +58,5 @@ mod suspended_connections;
 mod sync_pacing;
 mod syncs;
 mod traffic;
+mod unlisted;
 mod witnesses;

@@ -87,6 +87,7 @@ fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
         Input::Notification {
             from: who,
             notification,
+            ..
         },
     )) = c.next()
     else {

@@ -77,6 +77,9 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         accepts_no_room: false,
         wants_log: false,
         instance: None,
+        waits_for_listing: false,
+        ensemble: None,
+        config: None,
     }
 }
 
@@ -243,6 +246,7 @@ impl ScriptedServer {
                 | Output::ClientSocket { .. }
                 | Output::Configs(_)
                 | Output::Probe { .. }
+                | Output::CloseElection { .. }
                 | Output::Discard(_)
                 | Output::Read(_)
                 | Output::QuorumPort { .. }
@@ -332,7 +336,11 @@ impl ScriptedServer {
             round,
             config: Some(String::new()),
         };
-        self.give(Input::Notification { from, notification });
+        self.give(Input::Notification {
+            from,
+            notification,
+            connection: Default::default(),
+        });
     }
 
     /// Returns the last vote of this server. A notification of round 0 only asks for a vote.
@@ -372,7 +380,10 @@ impl ScriptedServer {
     pub(crate) fn accept_link(&mut self) -> LinkId {
         let link = LinkId(self.next_link);
         self.next_link += 2;
-        self.give(Input::LearnerConnected { link });
+        self.give(Input::LearnerConnected {
+            link,
+            connection: Box::default(),
+        });
         link
     }
 

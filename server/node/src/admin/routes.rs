@@ -6,7 +6,7 @@ use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 use quorate_admin::balance::{LOAD_PATH, SHED_PATH};
 use quorate_admin::commands::{BOOTSTRAP_PATH, MIGRATION_PATH, RECONFIG_PATH, TRANSFER_PATH};
-use quorate_admin::site::{REGISTRY_PATH, SURVEY_PATH};
+use quorate_admin::site::{NO_PROMOTION_PATH, REGISTRY_PATH, SURVEY_PATH};
 use quorate_admin::status::STATUS_PATH;
 use quorate_admin::tenant::TENANTS_PATH;
 
@@ -168,6 +168,13 @@ pub static ROUTES: &[AdminRoute] = &[
         |s| site::limited(post(site::registry), &s.admin),
     )
     .with_parameters_in(Body),
+    AdminRoute::post(
+        NO_PROMOTION_PATH,
+        AccessPolicy::LOCAL_OR_SUPER,
+        "confirmNoPromotion",
+        "lets a server continue that waits for a silent site",
+        |s| post(site::no_promotion).with_state(s.admin.clone()),
+    ),
     AdminRoute::get(
         PEER_PATH,
         AccessPolicy::ANYONE,

@@ -80,6 +80,20 @@ pub(super) async fn registry(State(admin): State<Arc<AdminContext>>, body: Bytes
     failure(status, error.to_string())
 }
 
+/// Handles `POST /v1/site/no-promotion`.
+pub(super) async fn no_promotion(State(admin): State<Arc<AdminContext>>) -> Response {
+    let Some(site) = &admin.site else {
+        return no_site();
+    };
+    if !site.confirm_no_promotion().await {
+        let why =
+            "nothing was changed: this server does not wait for a silent site; see its status";
+        return failure(StatusCode::CONFLICT, why);
+    }
+    let effect = "this server no longer waits for the other sites, until it restarts";
+    Json(serde_json::json!({ "effect": effect })).into_response()
+}
+
 /// Handles the signed request of another server.
 pub(super) async fn peer(State(admin): State<Arc<AdminContext>>, body: Bytes) -> Response {
     let status = async {

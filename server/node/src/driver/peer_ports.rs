@@ -10,6 +10,7 @@ use zk_core::Configs;
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 
+use crate::net::connect::Target;
 use crate::net::election_port::ElectionPort;
 use crate::net::members;
 use crate::net::quorum_port::{LeaderSide, LearnerSide};
@@ -69,19 +70,20 @@ impl PeerPorts {
     }
 
     /// Returns the addresses that this learner dials, in order: the observer masters if `via_master` is set and there
-    /// are any, otherwise the quorum addresses of `leader`. Empty if the leader is not a member.
-    pub(super) fn dial_addresses(&self, leader: Sid, via_master: bool) -> Vec<HostPort> {
+    /// are any, otherwise the address from which the vote of `leader` came, and its quorum addresses. Empty if the leader is not a member.
+    pub(super) fn dial_addresses(&self, leader: Sid, via_master: bool) -> Vec<Target> {
         let master = self.master.as_ref().filter(|_| via_master);
         let masters = master
             .map(|(port, _)| members::observer_master_addresses(&self.configs, self.sid, *port));
         let Some(mut masters) = masters.filter(|masters| !masters.is_empty()) else {
-            return members::quorum_addresses(&self.configs, leader);
+            let named = members::quorum_addresses(&self.configs, leader);
+            return Target::all(self.election.vote_addresses(leader), &named);
         };
         // Start at a random observer master, to spread observers over the followers and to try another after a failure.
         let [first, ..] = nonce::fresh();
         let first = usize::from(first) % masters.len();
         masters.rotate_left(first);
-        masters
+        Target::all(None, &masters)
     }
 }
 

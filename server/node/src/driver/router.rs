@@ -139,6 +139,11 @@ impl Router {
                     peers.election.notify(to, &notification);
                 }
             }
+            Output::CloseElection { sid, number } => {
+                if let Some(peers) = &self.peers {
+                    peers.election.close(sid, number);
+                }
+            }
             Output::Probe { sid, answer } => {
                 if let Some(peers) = &self.peers {
                     peers.election.probe_member(sid, answer);

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use quorate_observability::history::Election;
-use quorate_observability::peer_failures::PeerFailures;
+use quorate_observability::peer_failures::{Direction, PeerFailures};
 use quorate_process::shutdown::RestartSignal;
 use zk_core::PeerEvent;
+use zk_core::trust::Distrust;
 
 use crate::context::ServerContext;
 use crate::core_handle::{CoreHandle, NewerConfig, TransferError};
@@ -15,7 +16,7 @@ use crate::core_handle::{CoreHandle, NewerConfig, TransferError};
 pub struct Subscribers {
     /// Receives the status and the results of leadership transfers, bootstrap requests and large reads.
     pub core: Arc<CoreHandle>,
-    /// Receives the ids of servers that were refused because another server already uses the same id.
+    /// Receives the refusals between this server and others.
     pub peer_failures: Arc<PeerFailures>,
     /// Signalled if a new membership needs a restart.
     pub restart: RestartSignal,
@@ -57,6 +58,15 @@ impl Subscribers {
                 self.core.may_leave.send_replace(true);
             }
             PeerEvent::DuplicateRefused { sid } => self.peer_failures.record_duplicate(*sid),
+            PeerEvent::PeerRefused {
+                sid,
+                address,
+                reason,
+            } => self.peer_failures.record_refusal(*sid, *address, reason),
+            PeerEvent::Unlisted { host } => {
+                let why = format!("this server {}", Distrust::Unlisted);
+                self.peer_failures.record(Direction::To(host), &why);
+            }
             PeerEvent::Audited(audited) => context.telemetry.audit.record(audited),
             PeerEvent::Elected {
                 leader,

@@ -254,9 +254,13 @@ impl Core {
 
     fn peer_message(&mut self, message: PeerMessage) {
         match message {
-            PeerMessage::LinkAccepted { link, outbox } => {
+            PeerMessage::LinkAccepted {
+                link,
+                outbox,
+                connection,
+            } => {
                 self.router.links.outboxes.insert(link, outbox);
-                self.handle(Input::LearnerConnected { link });
+                self.handle(Input::LearnerConnected { link, connection });
             }
             // Ignore a failed send: the link's task may have ended.
             PeerMessage::Checkpoint(reached) => reached.send(()).unwrap_or_default(),

@@ -5,6 +5,7 @@
 
 mod limits;
 mod running;
+mod unlisted;
 
 use std::fmt::Display;
 use std::os::unix::fs::MetadataExt;
@@ -89,6 +90,7 @@ impl Report {
         self.ignored.clone_from(&settings.warnings);
         self.note_defaults(&settings);
         self.check_key_stores(&settings);
+        self.check_unlisted_servers(&settings);
         let port = ClientPort::of(&settings);
         // The server is asked first, so that its files must have everything that it reports.
         let served = port.as_ref().and_then(ClientPort::last_zxid);

@@ -6,7 +6,7 @@ use quorate_settings::{Limits, Mode, Settings, Zones};
 use zk_core::config::ClientLimits;
 use zk_core::{KeeperSettings, Peer, PeerConfig, RecoveryBuilder, Status};
 use zk_storage::TXN_LEN_MAX;
-use zk_wire::{Epoch, Sid};
+use zk_wire::{EnsembleId, Epoch, Sid};
 
 use crate::net::client_port::{flow_limits, keeper_request_len_max};
 use crate::net::quorum_port::field_len_max;
@@ -33,6 +33,14 @@ pub(crate) fn own_zone(settings: &Settings, zones: &Zones) -> Option<String> {
     zones.zone_of(own, own).map(str::to_owned)
 }
 
+/// Returns the id that this server exchanges with others. The sites of an ensemble have different ones, and exchange none.
+pub(crate) fn ensemble_id(settings: &Settings) -> Option<EnsembleId> {
+    let setting = settings.ensemble_id.as_deref();
+    setting
+        .filter(|_| settings.site.is_none())
+        .map(zk_core::trust::ensemble_id)
+}
+
 /// Returns the status of a server without data, which stands in for the real status while the data directory loads.
 pub(crate) fn empty_status(clock: Clock, settings: &Settings) -> Status {
     let nothing = RecoveryBuilder::new().finish(Epoch::default(), Epoch::default());
@@ -51,6 +59,8 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         membership,
         proposed: s.proposed.clone(),
         joining: s.joining.as_ref().map(|line| line.role),
+        ensemble_id: ensemble_id(s),
+        admits_unlisted: s.admits_unlisted,
         site_round_ms: s.site.as_ref().map(|_| crate::site::ROUND_MS),
         tick_ms: s.tick_ms,
         init_limit: s.init_limit,

@@ -173,7 +173,7 @@ async fn run_components(
     let site = admin.site.clone();
     // Open the admin port before loading the data directory, so that the liveness probe passes during a long load.
     http::serve(Arc::new(admin)).await?;
-    let (peer, storage) = read_data(context, &core, &staged, storage)?;
+    let (mut peer, storage) = read_data(context, &core, &staged, storage)?;
     let client_ports = clients::open(context).await?;
 
     let (peer_tx, peer_rx) = mpsc::channel(QUEUE_LEN);
@@ -187,7 +187,7 @@ async fn run_components(
     let reports = shared.disk_report_handler();
     let storage_thread = disk::spawn(storage, queue.clone(), context.clone(), staged, reports)?;
     let ports = peers::open(context, &core, failures, runtime, &peer_tx)?;
-    site::start(site.as_ref(), &peer, ports.as_ref(), pod);
+    site::start(site.as_ref(), &mut peer, ports.as_ref(), pod);
     let client_bind = ports.as_ref().map(|ports| ports.client_bind.subscribe());
     let keepalive = start_keepalive(settings, ports.is_some())?;
     let router = Router::new(&port, queue.clone(), ports, keepalive, subscribers);

@@ -31,7 +31,11 @@ pub async fn before_stop(core: &CoreHandle) {
     if !core.published().status.followers_are_quorum() {
         return;
     }
-    match transfer_once_reachable(core).await {
+    let transferred = tokio::select! {
+        transferred = transfer_once_reachable(core) => transferred,
+        () = wait_until(core, |s| s.state == ServerState::Leading && s.serving && !s.followers_are_quorum()) => return,
+    };
+    match transferred {
         Ok(to) => info!("stopping: server {to} takes over the leadership"),
         Err(why) => {
             warn!("stopping without a leadership transfer: {why}");

@@ -1,18 +1,20 @@
 //! Opens TCP connections to other servers.
 //!
-//! A recreated pod has a new IP address, but for a few seconds its DNS name still resolves to the old address, where
-//! packets are dropped. Resolving the name again is faster than waiting for TCP to give up. A slow link looks the same
-//! at first, so the first attempt keeps running while short ones are repeated beside it (hedged requests).
+//! A recreated pod has a new IP address, but for a while its DNS name still resolves to the old address, where packets are
+//! dropped. So a server is also dialed at the address from which its vote came, in a staggered race (RFC 8305).
+//!
+//! Resolving a name again is faster than waiting for TCP to give up. A slow link looks the same at first, so the first
+//! attempt keeps running while short ones are repeated beside it (hedged requests).
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use quorate_settings::Settings;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use zk_wire::membership::HostPort;
 
 use crate::net::listen::set_peer_socket_options;
@@ -27,50 +29,113 @@ pub fn handshake_timeout(settings: &Settings) -> Duration {
     (settings.election_handshake_timeout).max(Duration::from_secs(10))
 }
 
-/// One pass over the addresses of a server, in their order of preference.
-///
-/// While an address is being dialed, those that have failed before it are retried every second. A new leader refuses
-/// connections for a moment, and its other address may be that of a deleted pod, which never answers.
-#[derive(Debug)]
-pub struct AddressPass<'a> {
-    /// The addresses whose first attempt has not ended.
-    remaining: &'a [HostPort],
-    /// The addresses that were dialed in this pass, and have not accepted a connection.
-    failed: Vec<&'a HostPort>,
-    connect_timeout: Duration,
+/// The head start of an address over the next one in a race.
+const STAGGER: Duration = Duration::from_millis(250);
+
+/// Initial delay before an address that has failed is dialed again within a race. Doubles up to [`STAGGER`].
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(1);
+
+/// One way to reach a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Target {
+    /// The host and port to dial.
+    pub address: HostPort,
+    /// The server's host in the list of members, which TLS and Kerberos verify.
+    pub name: String,
 }
 
-impl<'a> AddressPass<'a> {
-    /// Begins a pass that waits up to `connect_timeout` for each of `targets`.
+impl Target {
+    /// Lists the ways to reach a server with the addresses `named`. The `sources` of its votes come first, with the name and
+    /// the port of its first address.
     #[must_use]
-    pub fn new(targets: &'a [HostPort], connect_timeout: Duration) -> Self {
-        Self {
-            remaining: targets,
-            failed: Vec::new(),
-            connect_timeout,
+    pub fn all(sources: impl IntoIterator<Item = IpAddr>, named: &[HostPort]) -> Vec<Self> {
+        let by_source = sources.into_iter().filter_map(|source| {
+            let HostPort { host: name, port } = named.first()?.clone();
+            let host = source.to_string();
+            let address = HostPort { host, port };
+            Some(Self { address, name })
+        });
+        let by_name = named.iter().map(|address| Self {
+            address: address.clone(),
+            name: address.host.clone(),
+        });
+        by_source.chain(by_name).collect()
+    }
+}
+
+/// Connects to one of `targets`, and runs `handshake` with the connection and the server's name. If that fails, the other
+/// targets race again. Only one handshake runs at a time, because a second one would replace the first at the server.
+///
+/// # Errors
+/// Returns the last failure, if no target completes the handshake.
+pub async fn any<T, F: Future<Output = Result<T, String>>>(
+    targets: &[Target],
+    connect_timeout: Duration,
+    handshake: impl Fn(TcpStream, String) -> F,
+) -> io::Result<T> {
+    let mut remaining: Vec<&Target> = Vec::new();
+    for target in targets {
+        if remaining
+            .iter()
+            .all(|other| other.address != target.address)
+        {
+            remaining.push(target);
         }
     }
-
-    /// Dials the next address like [`member`]. Returns the connection with its address, which may be an earlier one, or
-    /// `None` at the end of the pass.
-    pub async fn dial_next(&mut self) -> Option<io::Result<(&'a HostPort, TcpStream)>> {
-        let (target, later) = self.remaining.split_first()?;
-        let retry = |earlier: &'a HostPort| async move {
-            (earlier, repeated(|limit| any_address(earlier, limit)).await)
+    loop {
+        let (target, stream) = race(&remaining, connect_timeout).await?;
+        let why = match handshake(stream, target.name.clone()).await {
+            Ok(established) => return Ok(established),
+            Err(why) => why,
         };
-        let mut retries: FuturesUnordered<_> = self.failed.iter().copied().map(retry).collect();
-        tokio::select! {
-            biased;
-            Some((earlier, stream)) = retries.next() => {
-                self.failed.retain(|failed| *failed != earlier);
-                Some(Ok((earlier, stream)))
-            }
-            outcome = member(target, self.connect_timeout) => {
-                self.remaining = later;
-                self.failed.extend(outcome.is_err().then_some(target));
-                Some(outcome.map(|stream| (target, stream)))
-            }
+        remaining.retain(|other| *other != target);
+        if remaining.is_empty() {
+            return Err(io::Error::other(format!("{}: {why}", target.address)));
         }
+    }
+}
+
+/// Returns the first connection to one of `targets`. Each is dialed when its predecessor has failed, or after [`STAGGER`].
+///
+/// A target that has failed is retried until all have failed. A new leader refuses connections for a moment, and its other
+/// address may be that of a deleted pod, which never answers.
+async fn race<'a>(
+    targets: &[&'a Target],
+    connect_timeout: Duration,
+) -> io::Result<(&'a Target, TcpStream)> {
+    let attempt = |target: &'a Target, pause: Option<Duration>| async move {
+        if let Some(pause) = pause {
+            sleep(pause).await;
+        }
+        (
+            target,
+            pause,
+            member(&target.address, connect_timeout).await,
+        )
+    };
+    let (mut waiting, mut attempts) = (targets.iter().copied(), FuturesUnordered::new());
+    let (mut next_at, mut undecided) = (Instant::now(), targets.len());
+    loop {
+        if next_at <= Instant::now() {
+            attempts.extend(waiting.next().map(|target| attempt(target, None)));
+            next_at = Instant::now() + STAGGER;
+        }
+        let Ok(ended) = timeout_at(next_at, attempts.next()).await else {
+            continue;
+        };
+        let (target, pause, error) = match ended {
+            Some((target, _, Ok(stream))) => return Ok((target, stream)),
+            Some((target, pause, Err(error))) => (target, pause, error),
+            None => return Err(io::Error::other("the server has no address")),
+        };
+        if pause.is_none() {
+            (next_at, undecided) = (Instant::now(), undecided - 1);
+        }
+        if undecided == 0 {
+            return Err(error);
+        }
+        let pause = pause.map_or(RETRY_PAUSE_MIN, |pause| (pause * 2).min(STAGGER));
+        attempts.push(attempt(target, Some(pause)));
     }
 }
 
@@ -203,20 +268,33 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn pass_retries_a_refused_address_until_it_has_accepted_once() {
-        let late = tokio::net::TcpSocket::new_v4().unwrap();
-        late.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    async fn race_passes_over_a_dead_address_and_a_failed_handshake() {
         let (dead, _queued) = unresponsive_listener();
-        let targets = [late.local_addr(), dead.local_addr()].map(|at| host_port(at.unwrap()));
-        let mut pass = AddressPass::new(&targets, ATTEMPT_TIMEOUT * 3);
-        assert!(pass.dial_next().await.unwrap().is_err());
+        let bind = || tokio::net::TcpListener::bind("127.0.0.1:0");
+        let listeners = [dead, bind().await.unwrap(), bind().await.unwrap()];
+        let addresses = listeners.each_ref().map(|at| at.local_addr().unwrap());
+        let targets = Target::all(None, &addresses.map(host_port));
+        let handshake = |stream: TcpStream, _| async move {
+            let reached = stream.peer_addr().unwrap();
+            (reached != addresses[1])
+                .then_some(reached)
+                .ok_or_else(String::new)
+        };
+        let racing = any(&targets, ATTEMPT_TIMEOUT * 600, handshake);
+        let reached = timeout(ATTEMPT_TIMEOUT * 20, racing).await.unwrap();
+        assert_eq!(reached.unwrap(), addresses[2]);
+    }
 
-        let _listener = late.listen(8).unwrap();
-        assert_eq!(pass.dial_next().await.unwrap().unwrap().0, &targets[0]);
-        // If the handshake at the first address fails, the second address gets its full timeout.
-        let error = pass.dial_next().await.unwrap().unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        assert!(pass.dial_next().await.is_none());
+    #[test]
+    fn source_of_a_vote_is_dialed_first_and_verified_by_the_name_of_the_member() {
+        let named = HostPort {
+            host: "zk3".into(),
+            port: 2888,
+        };
+        let targets = Target::all("fd00::3".parse().ok(), &[named]);
+        let describe = |target: &Target| format!("{} {}", target.address, target.name);
+        let described: Vec<_> = targets.iter().map(describe).collect();
+        assert_eq!(described, ["[fd00::3]:2888 zk3", "zk3:2888 zk3"]);
     }
 
     #[tokio::test]

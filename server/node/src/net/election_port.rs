@@ -1,9 +1,12 @@
-//! The transport for leader election votes, with one connection per pair of servers.
+//! The transport for leader election votes, with one connection per pair of processes.
 //!
 //! Of the two possible connections between a pair, the one dialed by the larger server id is kept. The smaller id dials
 //! only to request a dial-back. Only the newest unsent message per peer matters, so the send queue holds one message. A
 //! new connection resends the last message, which may have been lost with the old connection, unless this server has begun
 //! to serve since. A protocol violation closes only the offending peer's connection.
+//!
+//! Quorate servers begin with a greeting. It keeps a server of another ensemble from being dialed back, and tells whether the
+//! address from which a peer's votes come is also the one at which it listens.
 //!
 //! Non-members (joining or removed servers) are accepted too, and are dialed back at the address that they advertise. A
 //! member is also dialed at its advertised address before its configured one, because it may have missed the
@@ -21,20 +24,22 @@ mod link;
 mod peer_link;
 mod probe;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_observability::peer_failures::PeerFailures;
 use quorate_tls::{PeerSecurity, PeerStream};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use zk_wire::Sid;
-use zk_wire::election::{InitialMessage, Notification};
+use zk_core::trust::{Distrust, PeerConnection};
+use zk_wire::election::{Greeting, InitialMessage, Notification};
 use zk_wire::membership::{ADDRESSES_MAX, HostPort, is_wildcard};
+use zk_wire::{EnsembleId, Sid};
 
 use crate::net::connection_limiter::ConnectionLimiter;
 use crate::net::listen::set_peer_socket_options;
@@ -65,8 +70,12 @@ pub struct ElectionAddresses {
 pub struct ElectionSettings {
     /// This server's id.
     pub sid: Sid,
-    /// The value with which this process answers the probes before a leadership transfer.
-    pub probe_answer: u64,
+    /// The id that other servers must have too, if they have one.
+    pub ensemble_id: Option<EnsembleId>,
+    /// Identifies this process in its greetings, and in its answers to the probes before a leadership transfer.
+    pub process: u64,
+    /// Receives the refusals of other servers.
+    pub failures: Arc<PeerFailures>,
     /// The initial election addresses of all members.
     pub addresses: ElectionAddresses,
     /// Timeout for one attempt to connect to a peer.
@@ -84,11 +93,14 @@ pub struct ElectionSettings {
     pub limiter: Arc<ConnectionLimiter>,
 }
 
-/// Sends and receives leader election votes, over one connection per peer.
+/// Sends and receives leader election votes, over one connection per process of a peer.
 #[derive(Debug)]
 pub struct ElectionPort {
     runtime: Handle,
     sid: Sid,
+    ensemble_id: Option<EnsembleId>,
+    process: u64,
+    failures: Arc<PeerFailures>,
     connect_timeout: Duration,
     handshake_timeout: Duration,
     reachability_timeout: Option<Duration>,
@@ -103,6 +115,8 @@ pub struct ElectionPort {
 #[derive(Debug)]
 struct PeerTable {
     own: Vec<HostPort>,
+    /// The local addresses at which the election port listens.
+    bound: BTreeSet<IpAddr>,
     members: BTreeMap<Sid, Arc<PeerLink>>,
     non_members: BTreeMap<Sid, Arc<PeerLink>>,
 }
@@ -122,6 +136,9 @@ impl ElectionPort {
         let port = Arc::new(Self {
             runtime,
             sid: settings.sid,
+            ensemble_id: settings.ensemble_id,
+            process: settings.process,
+            failures: settings.failures,
             connect_timeout: settings.connect_timeout,
             handshake_timeout: settings.handshake_timeout,
             reachability_timeout: settings.reachability_timeout,
@@ -130,10 +147,11 @@ impl ElectionPort {
             limiter: settings.limiter,
             peers: Mutex::new(PeerTable {
                 own: vec![own],
+                bound: BTreeSet::new(),
                 members: BTreeMap::new(),
                 non_members: BTreeMap::new(),
             }),
-            probes: Probes::new(settings.probe_answer),
+            probes: Probes::new(settings.process),
             to_core,
         });
         port.set_addresses(settings.addresses);
@@ -174,6 +192,67 @@ impl ElectionPort {
         peer_link.or_else(|| known.non_members.get(&sid)).cloned()
     }
 
+    /// Checks that the server `sid` on `connection` is no stranger, and adds its `greeting` to `connection`. An unlisted
+    /// server passes, because the core decides what it gets.
+    ///
+    /// Returns the connection's source, if the server listens at that address and no NAT or proxy has replaced it.
+    fn admit(
+        &self,
+        sid: Sid,
+        connection: &mut PeerConnection,
+        greeting: Option<Greeting>,
+    ) -> Result<Option<IpAddr>, Distrust> {
+        connection.ensemble = greeting.and_then(|greeting| greeting.ensemble);
+        let listed: Vec<_> = {
+            let known = self.lock_peers();
+            let own = known.own.iter().map(|address| (self.sid, address));
+            let others = (known.members.values())
+                .flat_map(|link| link.configured.iter().map(|address| (link.sid, address)));
+            own.chain(others)
+                .map(|(sid, address)| (sid, address.host.clone()))
+                .collect()
+        };
+        match connection.check(sid, self.ensemble_id, &listed) {
+            Ok(()) | Err(Distrust::Unlisted) => {
+                let claimed = greeting.and_then(|greeting| greeting.address);
+                Ok(claimed.filter(|_| claimed == connection.address))
+            }
+            Err(reason) => {
+                self.failures
+                    .record_refusal(sid, connection.address, &reason);
+                Err(reason)
+            }
+        }
+    }
+
+    fn greeting(&self, stream: &PeerStream) -> Greeting {
+        let known = self.lock_peers();
+        let listens_at = |local: &IpAddr| {
+            let mut bound = known.bound.iter();
+            bound.any(|bound| bound == local || bound.is_unspecified())
+        };
+        Greeting {
+            ensemble: self.ensemble_id,
+            process: self.process,
+            address: stream.local_ip().filter(listens_at),
+        }
+    }
+
+    /// Returns the addresses from which the votes of server `sid` come, and at which its ports listen.
+    #[must_use]
+    pub fn vote_addresses(&self, sid: Sid) -> Vec<IpAddr> {
+        self.peer_link(sid)
+            .map(|link| link.vote_addresses())
+            .unwrap_or_default()
+    }
+
+    /// Closes the connection `number` of server `sid`.
+    pub fn close(&self, sid: Sid, number: u64) {
+        if let Some(peer_link) = self.peer_link(sid) {
+            peer_link.disconnect(number, false);
+        }
+    }
+
     /// Finds or creates the link for the server that sent `hello` from `source`. Returns `None` for a non-member that has
     /// no usable address or would exceed `NON_MEMBERS_MAX`.
     fn register_peer(
@@ -183,7 +262,6 @@ impl ElectionPort {
     ) -> Option<Arc<PeerLink>> {
         let mut known = self.lock_peers();
         if let Some(peer_link) = known.members.get(&hello.sid) {
-            peer_link.set_advertised(advertised_addresses(hello, None));
             return Some(peer_link.clone());
         }
         let advertised = advertised_addresses(hello, source);
@@ -229,7 +307,7 @@ impl ElectionPort {
         links.for_each(|link| link.forget());
     }
 
-    /// Starts dialing the peer, unless it is already connected or being dialed.
+    /// Starts dialing the peer, unless it is already being dialed.
     fn dial(self: &Arc<Self>, peer_link: &Arc<PeerLink>) {
         // Never dial a non-member with a larger id: it reconnects by itself when it next sends a vote. Meanwhile
         // another server may have taken over its address, and each attempt would close that server's connection.

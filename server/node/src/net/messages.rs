@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
+use zk_core::trust::PeerConnection;
 use zk_core::{Input, LinkId};
 
 use crate::net::outbox::Outbox;
@@ -16,6 +17,8 @@ pub enum PeerMessage {
         link: LinkId,
         /// The queue for packets to the learner.
         outbox: Arc<Outbox>,
+        /// The learner's address and credential.
+        connection: Box<PeerConnection>,
     },
     /// A barrier: the driver replies once the core has handled all earlier messages.
     Checkpoint(oneshot::Sender<()>),

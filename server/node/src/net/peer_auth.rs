@@ -116,7 +116,9 @@ impl PeerAuth {
         let outcome = timeout(self.exchange_timeout, dialogue)
             .await
             .map_err(|_| "SASL: no answer in time")?;
-        outcome.inspect_err(|why| self.record(Direction::To(host), why))
+        outcome
+            .map(PeerStream::logged_in)
+            .inspect_err(|why| self.record(Direction::To(host), why))
     }
 
     /// Authenticates an incoming connection from another server, if SASL is configured.
@@ -258,7 +260,7 @@ async fn verify(
                 ..
             }) => {
                 send(&mut stream, Status::Success, &answer).await?;
-                return Ok(stream);
+                return Ok(stream.logged_in());
             }
             Err(e) => {
                 send(&mut stream, Status::Error, b"").await?;
@@ -283,7 +285,7 @@ async fn verify_kerberos(
             }
             Ok(AcceptStep::Authenticated(principal)) if auth.is_member(&principal) => {
                 send(&mut stream, Status::Success, b"").await?;
-                return Ok(stream);
+                return Ok(stream.logged_in());
             }
             Ok(AcceptStep::Authenticated(principal)) => {
                 format!("{principal} is not on the host of any member")

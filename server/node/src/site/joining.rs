@@ -103,7 +103,7 @@ impl Site {
             let known = KnownServers {
                 lineage: view.identity.registry.id,
                 servers,
-                removed: Vec::new(),
+                ..KnownServers::default()
             };
             self.save(known).await?;
         }

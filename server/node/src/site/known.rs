@@ -3,6 +3,7 @@
 //! The registry in the tree is the source. The copy serves a server that is still loading its tree, has not received
 //! one yet, or has found it damaged.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
@@ -10,7 +11,7 @@ use quorate_admin::site::{Registry, Tombstone};
 use quorate_settings::{check_host, read_at_most, replace};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
-use zk_core::site::{RegistryView, Removal};
+use zk_core::site::{RegistryView, Rejoined, Removal};
 use zk_wire::Sid;
 
 const FILE: &str = "quorate.site";
@@ -26,6 +27,17 @@ pub(super) struct KnownServers {
     pub(super) servers: Vec<RegisteredServer>,
     #[serde(default)]
     pub(super) removed: Vec<Tombstone>,
+    /// Not from the registry, but from this server's own contacts.
+    #[serde(default, with = "RejoinedText")]
+    pub(super) rejoined: Rejoined,
+}
+
+/// The stored form of [`Rejoined`].
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Rejoined")]
+struct RejoinedText {
+    fork: Option<u64>,
+    servers: BTreeSet<u8>,
 }
 
 /// A server that a site has entered in the registry.
@@ -57,7 +69,7 @@ impl KnownServers {
     /// Maximum number of servers that are kept: one for each id.
     const SERVERS_MAX: usize = 256;
 
-    pub(super) fn from_registry(registry: &Registry) -> Self {
+    pub(super) fn set_registry(&mut self, registry: &Registry) {
         let servers = registry.sites.iter().flat_map(|(site, record)| {
             record.servers.iter().map(|(id, host)| RegisteredServer {
                 site: site.clone(),
@@ -66,11 +78,21 @@ impl KnownServers {
             })
         });
         let servers = servers.filter(|server| check_host(&server.host).is_ok());
-        Self {
-            lineage: Some(registry.lineage.clone()),
-            servers: servers.take(Self::SERVERS_MAX).collect(),
-            removed: (registry.removed.iter().take(Tombstone::COUNT_MAX).cloned()).collect(),
+        self.lineage = Some(registry.lineage.clone());
+        self.servers = servers.take(Self::SERVERS_MAX).collect();
+        self.removed = (registry.removed.iter().take(Tombstone::COUNT_MAX).cloned()).collect();
+    }
+
+    /// Returns the ids of each site's servers.
+    pub(super) fn sites(&self) -> Vec<Vec<Sid>> {
+        let mut sites: BTreeMap<&str, Vec<Sid>> = BTreeMap::new();
+        for server in &self.servers {
+            sites
+                .entry(&server.site)
+                .or_default()
+                .push(Sid(server.id.into()));
         }
+        sites.into_values().collect()
     }
 
     /// Reads the file. A missing or damaged file yields no servers, and is rewritten from the registry.

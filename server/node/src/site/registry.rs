@@ -17,7 +17,6 @@ use zk_wire::client::{CreateOp, CreateRequest, ErrorCode, MultiOp, Request};
 use zk_wire::data::perms;
 
 use super::address::within;
-use super::known::KnownServers;
 use super::{Site, lock};
 use crate::net::client_port::{CallError, Superuser};
 
@@ -59,7 +58,7 @@ impl Site {
     pub(super) fn remember_registry(&self, stored: Option<StoredRegistry>) -> RegistryRead {
         let read = stored.as_ref().map(parse).transpose()?;
         if let Some(read) = &read {
-            *lock(&self.known) = KnownServers::from_registry(&read.registry);
+            lock(&self.known).set_registry(&read.registry);
         }
         Ok(read)
     }
@@ -97,7 +96,7 @@ impl Site {
                 return Err(RegistryError::Unknown(e.to_string()));
             }
         }
-        *lock(&self.known) = KnownServers::from_registry(&write.registry);
+        lock(&self.known).set_registry(&write.registry);
         Ok(VersionedRegistry {
             version: write
                 .from_version

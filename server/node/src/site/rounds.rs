@@ -9,9 +9,8 @@ use quorate_settings::PodIdentity;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tracing::{debug, info, warn};
-use zk_core::Input;
-use zk_core::db::StoredRegistry;
 use zk_core::site::SiteInput;
+use zk_core::{Blocker, Input, Peer};
 
 use super::exchange::CallFailure;
 use super::known::KnownServers;
@@ -22,7 +21,7 @@ use super::{MembershipChange, ROUND_MS, Site, lock};
 use crate::core_handle::NewerConfig;
 use crate::net::election_port::ElectionPort;
 
-/// Time for which the first round is repeated quickly. The core starts without an answer after the same time.
+/// Time for which the first round is repeated quickly. After it, the core waits only for the sites that must answer.
 const FIRST_ROUND_MAX: Duration = Duration::from_millis(ROUND_MS * 3 / 2);
 
 /// Delay before a site that gave no answer is asked again in the first round. A new pod's network may be incomplete.
@@ -35,16 +34,22 @@ static FAILURES: LazyLock<RateLimitedLog> =
     LazyLock::new(|| RateLimitedLog::new("comparisons with other sites failed"));
 
 impl Site {
-    /// Spawns the tasks of the site. `registry` is the one in the loaded tree.
+    /// Tells the core `peer`, which has not started, which sites must answer, and spawns the tasks of the site.
     pub fn start(
         self: &Arc<Self>,
-        registry: Option<StoredRegistry>,
+        peer: &mut Peer,
         election: Arc<ElectionPort>,
         pod: Option<PodIdentity>,
     ) {
-        if let Err(why) = self.remember_registry(registry) {
+        if let Err(why) = self.remember_registry(peer.database().site_registry()) {
             warn!("{why}");
         }
+        let known = lock(&self.known).clone();
+        peer.await_sites(
+            known.sites(),
+            &known.rejoined,
+            self.settings.requires_contact,
+        );
         self.election.get_or_init(|| election);
         tokio::spawn(self.clone().adopt_newer_configs());
         tokio::spawn(self.clone().ask_all_sites());
@@ -59,17 +64,6 @@ impl Site {
         let own_site = (lock(&self.known).servers.iter())
             .find_map(|server| (i64::from(server.id) == self.sid.0).then(|| server.site.clone()));
         let mut due = self.targets();
-        // A person has just declared the other sites lost.
-        let requires_contact =
-            self.settings.requires_contact && !self.standing().has_pending_fork();
-        if requires_contact {
-            let others = due
-                .iter()
-                .filter(|target| target.site() != own_site.as_deref());
-            for sid in others.filter_map(|target| target.site().and(target.sid)) {
-                self.submit(SiteInput::Unanswered(sid)).await;
-            }
-        }
         let ask = async {
             loop {
                 due = to_retry(self.ask_each(due).await, own_site.as_deref());
@@ -79,9 +73,7 @@ impl Site {
                 sleep(FIRST_ROUND_PAUSE).await;
             }
         };
-        if requires_contact {
-            ask.await;
-        } else if timeout(FIRST_ROUND_MAX, ask).await.is_err() {
+        if timeout(FIRST_ROUND_MAX, ask).await.is_err() {
             warn!("not all sites have answered; a forced recovery in one of them would be unknown");
         }
     }
@@ -169,7 +161,12 @@ impl Site {
         if other.standing.config.version != self.configs().committed.version {
             self.read_registry().await;
         }
+        if is_signed {
+            let own = self.standing();
+            lock(&self.known).rejoined.record(&own, &other.standing);
+        }
         self.submit(SiteInput::Statement {
+            host: other.line.host.clone(),
             other: Box::new(other.standing.clone()),
             is_signed,
             registry: self.registry_view(),
@@ -182,6 +179,21 @@ impl Site {
         (self.port.core.queries)
             .send_input(Input::Site(input))
             .await;
+    }
+
+    /// Passes on a person's confirmation that no other site was promoted. Returns false, without an effect, unless this server
+    /// waits for a silent site.
+    pub async fn confirm_no_promotion(&self) -> bool {
+        self.port.core.refresh().await;
+        let blocker = self.port.core.published().status.blocker.clone();
+        let waits = matches!(blocker, Some(Blocker::SilentSite { .. }));
+        if waits {
+            warn!(
+                "continuing without an answer of all sites, because a person has confirmed that none was promoted"
+            );
+            self.submit(SiteInput::NoPromotion).await;
+        }
+        waits
     }
 
     async fn adopt_newer_configs(self: Arc<Self>) {

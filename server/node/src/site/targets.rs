@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_admin::ADMIN_PORT;
 use quorate_settings::{CLIENT_PORT, Seed};
 use zk_core::Configs;
-use zk_core::site::hosts::{is_local_to, same_host};
+use zk_core::hosts::{is_local_to, same_host};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 

@@ -370,7 +370,7 @@ fn ensemble_workload_changes_expected_metrics() {
         dir.path(),
         &format!(
             "observerMasterPort={observers}\nsnapCount=20\nsnapshotSizeFactor=-1\nenforceQuota=true\n\
-             localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n"
+             localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\nquorate.admitUnlistedServers=true\n"
         ),
     );
     let mut servers = start_all(&configs[..4]);

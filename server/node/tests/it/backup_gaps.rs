@@ -12,7 +12,9 @@ use tempfile::TempDir;
 use zk_wire::client::Request;
 
 use crate::backup::{Agent, body, done, restore};
-use crate::ensemble::{leader_of, start_all, stop_all, wait_equal, wait_restart_snapshots};
+use crate::ensemble::{
+    initialize, leader_of, start_all, stop_all, wait_equal, wait_restart_snapshots,
+};
 use crate::process::{Server, ask, free_ports, quorate, wait_for};
 
 /// This many writes of `VALUE_LEN` bytes exceed the transactions that a leader keeps in memory.
@@ -58,7 +60,9 @@ impl Ensemble {
             roles.push(role);
         }
         let configs = config::write_ensemble(dir.path(), &roles, lines).unwrap();
-        let others = start_all(configs.split_last().unwrap().1);
+        let first = configs.split_last().unwrap().1;
+        initialize(first);
+        let others = start_all(first);
         let mut client = Connection::connect(&others[0].client, None).unwrap();
         assert_eq!(client.create("/n", b"", 0).unwrap().error, 0);
         Self {

@@ -24,6 +24,9 @@ fn compose_example_forms_an_ensemble_that_is_healthy_and_names_its_published_pag
         config = config.replace(&format!("{name}:2888:3888"), &address);
     }
     let dir = tempfile::tempdir().unwrap();
+    let secret = dir.path().join("secret");
+    fs::write(&secret, "0123456789abcdef\n").unwrap();
+    config = config.replace("/run/secrets/quorate", secret.to_str().unwrap());
     let start = |(name, service): (&String, &Value)| {
         let [client, admin] = free_ports();
         let data = dir.path().join(name);

@@ -15,6 +15,13 @@ pub(crate) fn configs(dir: &Path) -> Vec<PathBuf> {
     config::write_ensemble(dir, &[Role::Implicit; 3], "").unwrap()
 }
 
+/// Lets these empty servers start an ensemble without the other voters.
+pub(crate) fn initialize(configs: &[PathBuf]) {
+    for config in configs {
+        std::fs::write(config.with_file_name("data/initialize"), "").unwrap();
+    }
+}
+
 /// Starts the servers, and waits until all serve clients.
 pub(crate) fn start_all(configs: &[PathBuf]) -> Vec<Server> {
     let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
@@ -155,6 +162,7 @@ fn server_with_duplicate_id_is_reported_and_joins_when_first_is_gone() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
     // Server 3 starts last, so that it becomes a follower.
+    initialize(&configs[..2]);
     let mut servers = vec![Server::start(&configs[0]), Server::start(&configs[1])];
     servers[0].wait_serving();
     servers.push(Server::start(&configs[2]));
@@ -188,7 +196,9 @@ fn readiness(server: &Server) -> String {
 
 /// Starts `count` of three voters. Returns the leader and the followers.
 fn start_voters(dir: &Path, count: usize) -> (Server, Vec<Server>) {
-    let mut servers = start_all(&configs(dir)[..count]);
+    let configs = &configs(dir)[..count];
+    initialize(configs);
+    let mut servers = start_all(configs);
     (servers.remove(leader_of(&servers)), servers)
 }
 

@@ -53,6 +53,7 @@ impl Pods {
         let lines: Vec<String> = members.iter().map(|id| self.line(*id)).collect();
         let extra = format!(
             "standaloneEnabled=false\nreconfigEnabled=true\ndb.autocreate=false\nquorate.ensembleId=e\n\
+             quorate.admitUnlistedServers=true\n\
              quorate.members.file={}\n{version}{}\n",
             home.join("data/members").display(),
             lines.join("\n")

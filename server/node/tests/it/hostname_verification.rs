@@ -73,12 +73,13 @@ fn quorum_tls_verifies_host_names_on_both_dialing_and_accepting_side() {
                 .then_some(())
         });
     }
-    for (elsewhere, key) in [
-        (2, "clientHostnameVerification"),
-        (1, "hostnameVerification"),
-    ] {
+    for elsewhere in [1, 2] {
         let dir = tempfile::tempdir().unwrap();
-        let configs = members(dir.path(), elsewhere, &format!("ssl.quorum.{key}=false\n"));
+        let configs = members(
+            dir.path(),
+            elsewhere,
+            "ssl.quorum.hostnameVerification=false\n",
+        );
         for server in &mut configs.map(|config| Server::start(&config)) {
             server.wait_serving();
         }

@@ -12,7 +12,7 @@ use zk_wire::election::{
 };
 use zk_wire::{Round, Sid};
 
-use crate::ensemble::{configs, wait_equal};
+use crate::ensemble::{configs, initialize, wait_equal};
 use crate::process::{Server, free_ports, quorate, run_refused, wait_for, write_config};
 
 fn data_dir(config: &Path) -> PathBuf {
@@ -55,6 +55,7 @@ fn wait_logged(server: &Server, text: &str) {
 /// A stopped ensemble in which server 1 lags, server 2 has lost its disk, and only server 3 has `/acked`.
 fn last_copy_on_3(dir: &Path) -> Vec<PathBuf> {
     let configs = configs(dir);
+    initialize(&configs[1..]);
     let mut third = Server::start(&configs[2]);
     let second = serving(&configs[1]);
     write(&mut third, "/old");
@@ -176,6 +177,7 @@ fn accept_loss_command_fails_on_empty_server_and_succeeds_on_server_with_most_da
 fn servers_that_serve_do_not_repeat_the_votes_with_which_they_founded_the_ensemble() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
+    initialize(&configs[..2]);
     let mut first = Server::start(&configs[0]);
     let mut second = serving(&configs[1]);
     write(&mut first, "/first");
@@ -216,7 +218,9 @@ fn servers_that_serve_do_not_repeat_the_votes_with_which_they_founded_the_ensemb
             peer.read_exact(&mut body).unwrap();
             body
         });
+        // The first message is the greeting.
         let body = bodies
+            .skip(1)
             .take(2)
             .find(|body| *body != IGNORED_NOTIFICATION)
             .unwrap();
@@ -253,6 +257,7 @@ fn founders_of_an_unused_ensemble_take_the_old_data_once_their_files_are_moved_a
     assert!(alone.terminate().success());
     let files = |config: &Path| data_dir(config).join("version-2");
     std::fs::rename(dir.path().join("alone/data/version-2"), files(&configs[0])).unwrap();
+    initialize(&configs[1..]);
     let mut founders = [1, 2].map(|index| Server::start(&configs[index]));
     for founder in &mut founders {
         founder.wait_serving();
@@ -262,6 +267,7 @@ fn founders_of_an_unused_ensemble_take_the_old_data_once_their_files_are_moved_a
     for (founder, config) in founders.into_iter().zip(&configs[1..]) {
         founder.kill();
         std::fs::rename(files(config), config.with_file_name("away")).unwrap();
+        std::fs::remove_file(data_dir(config).join("initialize")).unwrap();
     }
     let mut servers = [Server::start(&configs[1]), Server::start(&configs[2]), old];
     assert!(servers.iter_mut().all(|server| has(server, "/kept")));

@@ -55,6 +55,7 @@ mod slow_readers;
 mod standalone;
 mod startup_errors;
 mod stored_formats;
+mod strangers;
 mod subtrees;
 mod tenant_access;
 mod tenants;

@@ -8,7 +8,7 @@ use quorate_testkit::peers::Connection;
 use quorate_testkit::peers::config::MemberLine;
 use rustix::process::Signal;
 
-use crate::ensemble::{configs, start_all};
+use crate::ensemble::{configs, initialize, start_all};
 use crate::process::{Server, free_ports, wait_for, write_config};
 
 /// The variables of the pod whose server has the id 1.
@@ -33,6 +33,7 @@ fn announces_delay(server: Server) -> bool {
 fn pod_releases_its_ports_and_data_while_it_delays_its_exit() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
+    initialize(&configs[1..]);
     let _others = start_all(&configs[1..]);
     let mut pod = Server::start_with(&configs[0], &POD);
     pod.wait_serving();
@@ -75,6 +76,7 @@ fn server_outside_a_pod_does_not_delay_its_exit() {
 fn pod_name_outside_kubernetes_does_not_delay_the_exit() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
+    initialize(&configs[1..]);
     let _others = start_all(&configs[1..]);
     let mut server = Server::start_with(&configs[0], &POD[..2]);
     server.wait_serving();

@@ -3,7 +3,7 @@
 //! One server of the second site has a lower id than the voters of the first, and the other a higher one.
 
 mod forks;
-mod world;
+pub(crate) mod world;
 
 use std::fs;
 
@@ -99,7 +99,9 @@ fn server_without_members_or_seeds_starts_serving_once_config_file_lists_members
 fn standby_joins_ensemble_with_reconfig_disabled_and_reports_its_servers_reachable() {
     for words in ["srvr,conf", "srvr"] {
         let world = World::new();
-        let lines = format!("reconfigEnabled=false\n4lw.commands.whitelist={words}\n");
+        let lines = format!(
+            "reconfigEnabled=false\n4lw.commands.whitelist={words}\nquorate.admitUnlistedServers=true\n"
+        );
         let external = world.start_external(&EAST, &lines);
         let before = epoch(&external[0]);
         for server in &world.start_standby(&WEST, &EAST[..1]) {

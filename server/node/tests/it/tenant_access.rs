@@ -49,7 +49,8 @@ const ACCESS: [(&str, &str); 4] = [
         "----y",
         "POST /v1/log/level, POST /v1/leader/transfer, POST /v1/bootstrap, POST /v1/migration, POST /v1/reconfig,
          POST /v1/restore, GET /v1/connections, POST /v1/connections/shed, POST /v1/tenants, POST /v1/site/survey,
-         POST /v1/site/registry, GET /v1/subtrees, POST /commands/restore, POST /commands/shed_connections",
+         POST /v1/site/registry, POST /v1/site/no-promotion,
+         GET /v1/subtrees, POST /commands/restore, POST /commands/shed_connections",
     ),
 ];
 

@@ -15,9 +15,6 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "empty disks";
 
-/// Time in ms for which an empty server must try to reach all voters before it bootstraps a new ensemble.
-pub(crate) const FOUNDING_DELAY_MS: u64 = 2_000;
-
 /// The election messages that one server process has received.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
@@ -26,17 +23,17 @@ pub(crate) struct Contacts {
     last_sender: u8,
     knows_of_data: bool,
     must_abstain: bool,
-    /// The time from which this server may bootstrap a new ensemble without having heard from all voters.
-    founds_at_ms: u64,
+    /// Whether this server mimics Apache, which bootstraps a new ensemble without having heard from all voters.
+    is_apache: bool,
 }
 
 impl Contacts {
-    pub(crate) fn new(other_voters: BTreeSet<u8>, must_abstain: bool, founds_at_ms: u64) -> Self {
+    pub(crate) fn new(other_voters: BTreeSet<u8>, must_abstain: bool, is_apache: bool) -> Self {
         let is_present = other_voters.into_iter().map(|sid| (sid, false)).collect();
         Self {
             is_present,
             must_abstain,
-            founds_at_ms,
+            is_apache,
             ..Self::default()
         }
     }
@@ -61,19 +58,15 @@ impl Contacts {
         !self.must_abstain && self.is_present.values().all(|is_present| *is_present)
     }
 
-    /// Whether this empty server may bootstrap a new ensemble, because it has tried in vain to reach a voter with data.
-    pub(crate) fn may_found(&self, now_ms: u64) -> bool {
-        let has_waited = self.may_take_part() || now_ms >= self.founds_at_ms;
-        has_waited && !self.knows_of_data && !self.must_abstain
+    /// Whether this empty server may bootstrap a new ensemble, because no voter has data.
+    pub(crate) fn may_found(&self) -> bool {
+        (self.may_take_part() || self.is_apache) && !self.knows_of_data && !self.must_abstain
     }
 
-    /// Checks that server `sid`, which may have lost data, votes only after it has heard from all voters, or to bootstrap
-    /// an empty ensemble.
-    pub(crate) fn check_vote(&self, sid: u8, n: &Notification, now_ms: u64) -> CheckResult {
+    /// Checks that server `sid`, which may have lost data, votes only after it has heard from all voters.
+    pub(crate) fn check_vote(&self, sid: u8, n: &Notification) -> CheckResult {
         let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
-        // A bootstrap vote for an empty history may be sent just before the server learns that another voter has data.
-        let founds =
-            n.vote.zxid == Some(Zxid::ZERO) && now_ms >= self.founds_at_ms && !self.must_abstain;
+        let founds = n.vote.zxid == Some(Zxid::ZERO) && self.is_apache && !self.must_abstain;
         ensure(!votes || self.may_take_part() || founds, NAME, || {
             format!("server {sid} votes with a history that may lack what it acknowledged: {n:?}")
         })
@@ -127,19 +120,16 @@ mod tests {
             last_zxid: Zxid::ZERO,
             current_epoch,
         };
-        let mut contacts = Contacts::new([1, 3].into(), false, FOUNDING_DELAY_MS);
+        let mut contacts = Contacts::new([1, 3].into(), false, false);
         for (from, counts) in [(1, false), (3, true)] {
             contacts.on_notification(from, &vote(None));
-            assert_eq!(
-                contacts.check_vote(2, &vote(Some(Sid(1))), 0).is_ok(),
-                counts
-            );
+            assert_eq!(contacts.check_vote(2, &vote(Some(Sid(1)))).is_ok(), counts);
             assert_eq!(contacts.check_leader(2).is_ok(), counts);
             assert_eq!(
                 contacts.check_packet(2, &ack(Some(Epoch(1)))).is_ok(),
                 counts
             );
-            assert!(contacts.check_vote(2, &vote(None), 0).is_ok());
+            assert!(contacts.check_vote(2, &vote(None)).is_ok());
             assert!(contacts.check_packet(2, &ack(None)).is_ok());
             assert!(contacts.check_packet(2, &Packet::Ack(Zxid::ZERO)).is_err());
         }

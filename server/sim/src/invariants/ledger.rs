@@ -23,7 +23,7 @@ pub(crate) enum Exception {
     OldCopy,
     /// The damage affects only transactions after the last sync of `quorate.mark`, whose unsynced update was lost too.
     MarkWindow,
-    /// A majority of empty servers has bootstrapped a new ensemble, and could not reach a voter with data.
+    /// Empty servers have bootstrapped a new ensemble, and knew of no voter with data.
     Founding,
     /// A server that has lost data may vote, because it mimics Apache or `quorate.voteAfterDataLoss` is set.
     ApacheRule,

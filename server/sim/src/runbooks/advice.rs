@@ -79,13 +79,17 @@ impl Administrator<'_> {
             {
                 Some(Command::Start(machines(&absent)))
             }
+            Some(Blocker::FirstStart { absent }) => Some(Command::Start(machines(&absent))),
             Some(Blocker::MissingWitness { incomplete, .. }) => machines(&incomplete)
                 .first()
                 .copied()
                 .map(Command::AcceptLoss),
-            Some(Blocker::Duplicate { .. } | Blocker::Yielded | Blocker::AwaitingSite { .. }) => {
-                None
-            }
+            Some(
+                Blocker::Duplicate { .. }
+                | Blocker::Yielded
+                | Blocker::AwaitingSite { .. }
+                | Blocker::SilentSite { .. },
+            ) => None,
             None => {
                 let awaited = machines(&status.election?.awaited);
                 (!awaited.is_empty()).then_some(Command::Start(awaited))

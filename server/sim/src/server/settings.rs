@@ -16,6 +16,7 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 use crate::context::Context;
 use crate::limits::TXN_BYTES;
 use crate::parameters::{Operation, Parameters};
+use crate::routing::Trust;
 
 const COMMITTED_FILE: &str = "/conf/members";
 const PROPOSED_FILE: &str = "/conf/members.next";
@@ -81,10 +82,16 @@ fn membership(cx: &Context, sid: u8) -> Membership {
         cx.params.all_servers()
     };
     let observes = |sid: u8| sid > voters && sid <= first;
+    let own = Some(cx.server_id(sid)).filter(|_| cx.is_stranger(sid));
+    let line = |id| ServerSpec {
+        host: cx.host_name(sid, id),
+        ..server_spec(id, observes(id))
+    };
     Membership {
-        version: 0,
-        servers: (1..=servers)
-            .map(|sid| (Sid(i64::from(sid)), server_spec(sid, observes(sid))))
+        // The stranger's list would replace the real one, if anybody believed it.
+        version: own.map_or(0, |_| 1 << 40),
+        servers: ((1..=servers).chain(own))
+            .map(|id| (Sid(i64::from(id)), line(id)))
             .collect(),
         ..Membership::default()
     }
@@ -123,6 +130,9 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         sid: Sid(i64::from(cx.server_id(sid))),
         membership: Some(committed).filter(|list| has_sites || !list.servers.is_empty()),
         joining: (migrates || has_sites).then_some(Role::Participant),
+        ensemble_id: cx.ensemble_id(sid),
+        admits_unlisted: cx.routing.trust == Trust::AdmitsUnlisted
+            || cx.params.like_apache.contains(&sid),
         site_round_ms: has_sites.then_some(SITE_ROUND_MS),
         proposed,
         tick_ms,

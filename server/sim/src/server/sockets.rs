@@ -88,7 +88,8 @@ impl Server {
                 ports.streams.insert(stream, client);
                 Ok(())
             }
-            Host::Server(_) => {
+            Host::Server(other) => {
+                let connection = Box::new(cx.connection(self.sid, other).unwrap_or_default());
                 ports.next_link += 2;
                 let link = LinkId(ports.next_link);
                 ports.links.insert(link, stream);
@@ -97,7 +98,7 @@ impl Server {
                     .streams
                     .insert(stream, SocketState::Learner { link, buf });
                 self.run(cx, |peer, now, out| {
-                    peer.handle(now, Input::LearnerConnected { link }, out);
+                    peer.handle(now, Input::LearnerConnected { link, connection }, out);
                 })
             }
         }
@@ -113,16 +114,17 @@ impl Server {
         if !process.sockets.dialing.contains(&link) {
             return Ok(());
         }
-        let (leader, is_open) = if dial.via_master {
+        let (leader, listening) = if dial.via_master {
             let masters: Vec<u8> = cx.observer_masters.iter().copied().collect();
-            let master = cx.dice.pick(&masters);
-            (master.unwrap_or(0), master.is_some())
+            (cx.dice.pick(&masters), &cx.observer_masters)
         } else {
-            let leader = u8::try_from(dial.leader.0).unwrap_or(0);
-            (leader, cx.open_quorum_ports.contains(&leader))
+            (u8::try_from(dial.leader.0).ok(), &cx.open_quorum_ports)
         };
-        let (me, target) = (Host::Server(self.sid), Host::Server(leader));
-        if is_open && cx.can_dial(self.sid, leader) {
+        let mut targets = leader
+            .into_iter()
+            .flat_map(|id| cx.dial_targets(self.sid, id));
+        if let Some(leader) = targets.find(|machine| listening.contains(machine)) {
+            let (me, target) = (Host::Server(self.sid), Host::Server(leader));
             process.sockets.dialing.remove(&link);
             let stream = cx.net.connect(me, target);
             cx.accept(leader, stream, me);

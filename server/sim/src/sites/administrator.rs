@@ -1,6 +1,6 @@
 //! The disasters of a multi-site run, and the commands with which Kubernetes operators and an administrator react to them.
 
-use zk_core::site::{Removal, Standing};
+use zk_core::site::{Removal, SiteInput, Standing};
 use zk_core::{Blocker, HistoryState, Input, Status};
 use zk_storage::mem_fs::MemFs;
 use zk_wire::client::Request;
@@ -11,7 +11,7 @@ use zk_wire::{Sid, Zxid};
 use super::{SITES, Sites, all_servers, servers_of, site_of, voters_of};
 use crate::event::Event;
 use crate::fault_injection::links_between;
-use crate::invariants::CheckResult;
+use crate::invariants::{CheckResult, Violation};
 use crate::server::disk::Crash;
 use crate::server::settings::{server_spec, write_committed};
 
@@ -41,7 +41,12 @@ impl Sites<'_> {
             (0..30, ..) if led.len() > 1 => self.remove(site),
             (0..30, ..) if self.isolated.is_some() => self.force_recovery(site),
             (0..18, Some(voting), _) => self.stop(voting),
-            (18..26, Some(voting), _) => self.isolate(Some(voting)),
+            (18..23, Some(voting), _) => self.isolate(Some(voting)),
+            (23..26, Some(voting), _) => {
+                self.stop(voting);
+                self.isolate(Some(voting));
+                self.start(voting);
+            }
             (26..36, ..) => self.force_recovery(site),
             (36..62, _, Some(down)) => {
                 self.protect_against_start(down, was_settled);
@@ -116,6 +121,7 @@ impl Sites<'_> {
         };
         if let Some(before) = std::mem::replace(&mut self.isolated, site) {
             self.note(before, "connect");
+            self.oracles.uninformed.clear();
             self.world.unblock(&links(before));
         }
         if let Some(site) = site {
@@ -215,6 +221,7 @@ impl Sites<'_> {
         checks.on_disk_damaged(sid);
         checks.epochs.forget(sid);
         self.registries.remove(&sid);
+        self.rejoined.remove(&sid);
         self.oracles.release(sid);
         self.world.forgive_destroyed_copies();
     }
@@ -267,11 +274,30 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Repairs the ensemble as an administrator would. Without a leader, forces a recovery. Otherwise accepts the data losses
+    /// Lets the servers continue that wait for a site without data. Returns whether there were any.
+    fn confirm_no_promotion(&mut self) -> Result<bool, Violation> {
+        let waits = |sid: &u8| {
+            let blocker = self.status(*sid).and_then(|status| status.blocker);
+            matches!(blocker, Some(Blocker::SilentSite { .. }))
+        };
+        let waiting: Vec<u8> = all_servers().filter(waits).collect();
+        for server in (self.world.servers.values_mut()).filter(|s| waiting.contains(&s.sid)) {
+            server.run(&mut self.world.cx, |peer, now, out| {
+                peer.handle(now, Input::Site(SiteInput::NoPromotion), out);
+            })?;
+        }
+        Ok(!waiting.is_empty())
+    }
+
+    /// Repairs the ensemble as an administrator would. Without a leader, ends the wait for silent sites, or else forces a
+    /// recovery. Otherwise accepts the data losses
     /// that block servers, and wipes the servers that cannot join the leader.
     pub(super) fn apply_remedies(&mut self) -> CheckResult {
         self.oracles.begin_event(self.world.cx.q.now());
         let Some((leader, _)) = self.leaders().into_iter().next() else {
+            if self.confirm_no_promotion()? {
+                return Ok(());
+            }
             let site = self.world.operation_dice.below(SITES.len());
             self.force_recovery(site);
             return Ok(());

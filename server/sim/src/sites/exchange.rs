@@ -48,7 +48,9 @@ impl Sites<'_> {
                     next_at: now,
                     answered: Some([site_of(sid)].into()),
                 };
+                self.await_sites(sid);
             }
+            let rounds = self.exchange.rounds.entry(sid).or_default();
             if rounds.next_at <= now {
                 rounds.next_at = now + SITE_ROUND_MS * 1_000;
                 self.run_round(sid);
@@ -62,6 +64,18 @@ impl Sites<'_> {
             self.restart_with(sid, &config);
         }
         Ok(())
+    }
+
+    /// Tells the starting server `sid` the registered sites.
+    fn await_sites(&mut self, sid: u8) {
+        let registered = SITES.iter().filter(|_| self.registry(sid).id.is_some());
+        let sites = registered.map(|site| site.iter().map(|id| Sid((*id).into())).collect());
+        let (sites, rejoined) = (sites.collect(), self.rejoined.entry(sid).or_default());
+        let server = self.world.servers.get_mut(&sid);
+        if let Some(process) = server.and_then(|server| server.process.as_mut()) {
+            process.peer.await_sites(sites, rejoined, None);
+        }
+        self.record_start(sid);
     }
 
     fn incarnation(&self, sid: u8) -> u64 {
@@ -107,8 +121,12 @@ impl Sites<'_> {
     }
 
     fn deliver(&mut self, Message { to, statement, .. }: Message) -> CheckResult {
+        if let (Some((other, true)), Some(own)) = (&statement, self.standing(to.0)) {
+            self.rejoined.entry(to.0).or_default().record(&own, other);
+        }
         let input = statement.map_or(SiteInput::AllAnswered, |(other, is_signed)| {
             SiteInput::Statement {
+                host: format!("s{}", other.sid),
                 other: Box::new(other),
                 is_signed,
                 registry: self.registry(to.0),

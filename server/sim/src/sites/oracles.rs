@@ -1,6 +1,7 @@
 //! The invariants of a multi-site run. A side is a group of servers with its own quorum, as a forced recovery creates.
 //!
 //! - `one side`: two connected leaders whose data comes from the same original ensemble do not both keep serving.
+//! - `silent sites`: a site that starts while it is cut off does not serve without a person's command.
 //! - `kept writes`: a server discards an acknowledged write only after an administrator's command for that server.
 //! - `live side`: a site that was abandoned, restored or removed does not stop a side that serves.
 
@@ -32,6 +33,8 @@ pub(super) struct Oracles {
     /// A leader that must keep serving until the next disaster or command.
     protected: Option<u8>,
     last_event: Us,
+    /// The servers that have started with a registry while their site was cut off, and have had no command since.
+    pub(super) uninformed: BTreeSet<u8>,
 }
 
 impl Oracles {
@@ -64,6 +67,26 @@ impl Sites<'_> {
         {
             self.oracles.protected = Some(*leader);
         }
+    }
+
+    pub(super) fn record_start(&mut self, sid: u8) {
+        match self.isolated == Some(site_of(sid)) && self.registry(sid).id.is_some() {
+            true => self.oracles.uninformed.insert(sid),
+            false => self.oracles.uninformed.remove(&sid),
+        };
+    }
+
+    /// Checks the leaders that no forced recovery has exempted from waiting for the other sites.
+    fn check_silent_sites(&self, leaders: &[(u8, Status)]) -> CheckResult {
+        let is_uninformed = |sid| self.oracles.uninformed.contains(&sid);
+        let mut leaders = leaders.iter().filter(|(_, status)| status.forks.is_empty());
+        let found = leaders.find(|(sid, _)| super::servers_of(site_of(*sid)).all(is_uninformed));
+        ensure(found.is_none(), "silent sites", || {
+            format!(
+                "a site serves that may have been replaced: {}",
+                self.world.describe()
+            )
+        })
     }
 
     fn follows(&self, site: usize, leader: u8) -> bool {
@@ -109,6 +132,7 @@ impl Sites<'_> {
                 },
             )?;
         }
+        self.check_silent_sites(&leaders)?;
         self.check_one_side(&leaders)?;
         (self.world.cx.up.clone().into_iter()).try_for_each(|sid| self.check_kept_writes(sid))
     }

@@ -228,6 +228,17 @@ fn interrupted_joins_and_outdated_lists_end_with_one_leader() {
 }
 
 #[test]
+fn ensembles_that_swap_addresses_keep_their_own_data_and_their_leaders() {
+    for seed in 1..=8 {
+        let counts = check(&RunConfig {
+            operation: Some(Operation::Neighbours),
+            ..config(seed, 3)
+        });
+        assert!(counts.writes > 0, "{counts:?}");
+    }
+}
+
+#[test]
 fn full_disks_stop_no_server_and_lose_no_write() {
     let mut counts = Counts::default();
     for seed in 1..=8 {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::data::Id;
 use crate::error::DecodeError;
-use crate::ids::{Epoch, SessionId, Sid, Xid, Zxid};
+use crate::ids::{EnsembleId, Epoch, SessionId, Sid, Xid, Zxid};
 use crate::jute::{Reader, Writer};
 use crate::timeline::LineageClaim;
 
@@ -38,6 +38,12 @@ pub struct LearnerInfo {
     /// Identifies the learner's process. `None` for Apache servers, which support neither
     /// [`super::Packet::Sessions`], nor [`super::Packet::History`], nor [`TransferPacket::Probe`].
     pub instance: Option<Instance>,
+    /// Whether the learner supports [`super::Packet::Unlisted`]. Sent as a capability bit.
+    pub waits_for_listing: bool,
+    /// The learner's ensemble id, if it has one.
+    pub ensemble: Option<EnsembleId>,
+    /// The text of the learner's config. `None` for Apache servers, and if it is too long.
+    pub config: Option<String>,
 }
 
 /// Identifies one run of a learner's process, and reports the epoch of its data.
@@ -75,6 +81,15 @@ const ACCEPTS_NO_ROOM: i32 = 32;
 
 /// Capability bit: the learner asks for log segments in place of a snapshot.
 const WANTS_LOG: i32 = 128;
+
+/// Capability bit: the learner supports [`super::Packet::Unlisted`].
+const WAITS_FOR_LISTING: i32 = 256;
+
+/// Capability bit: an [`EnsembleId`] follows.
+const HAS_ENSEMBLE: i32 = 512;
+
+/// Capability bit: the text of a config ends the record.
+const HAS_CONFIG: i32 = 1024;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -147,6 +162,15 @@ pub struct ForwardedRequest {
 }
 
 impl LearnerInfo {
+    /// Maximum length of `config`. A leader accepts 4 KiB in a learner's first packet.
+    pub const CONFIG_LEN_MAX: usize = 3_900;
+
+    /// Whether the learner reports that it has lost or discarded its data.
+    #[must_use]
+    pub fn has_lost_data(&self) -> bool {
+        (self.instance).is_some_and(|instance| instance.current_epoch.is_none())
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(20);
         w.i64(self.sid.0);
@@ -159,7 +183,10 @@ impl LearnerInfo {
             | bit_if(self.instance.is_some(), HAS_INSTANCE)
             | bit_if(self.commits_early, COMMITS_EARLY)
             | bit_if(self.accepts_no_room, ACCEPTS_NO_ROOM)
-            | bit_if(self.wants_log, WANTS_LOG);
+            | bit_if(self.wants_log, WANTS_LOG)
+            | bit_if(self.waits_for_listing, WAITS_FOR_LISTING)
+            | bit_if(self.ensemble.is_some(), HAS_ENSEMBLE)
+            | bit_if(self.config.is_some(), HAS_CONFIG);
         if capabilities != 0 {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -168,6 +195,12 @@ impl LearnerInfo {
             w.i64(instance.id.cast_signed());
             w.i32(super::epoch_to_wire(instance.current_epoch));
             LineageClaim::encode(instance.lineage, &mut w);
+        }
+        if self.ensemble.is_some() {
+            EnsembleId::encode(self.ensemble, &mut w);
+        }
+        if let Some(config) = &self.config {
+            w.string(config);
         }
         w.into_bytes()
     }
@@ -202,6 +235,15 @@ impl LearnerInfo {
             accepts_no_room: capabilities & ACCEPTS_NO_ROOM != 0,
             wants_log: capabilities & WANTS_LOG != 0,
             instance,
+            waits_for_listing: capabilities & WAITS_FOR_LISTING != 0,
+            ensemble: match capabilities & HAS_ENSEMBLE {
+                0 => None,
+                _ => EnsembleId::decode(&mut r)?,
+            },
+            config: match capabilities & HAS_CONFIG {
+                0 => None,
+                _ => r.string()?,
+            },
         })
     }
 }

@@ -17,6 +17,9 @@ fn round_trip(packet: Packet, side: PacketSource) {
 }
 
 const INFO: LearnerInfo = LearnerInfo {
+    waits_for_listing: false,
+    ensemble: None,
+    config: None,
     accepted_epoch: Epoch(3),
     sid: Sid(1),
     config_version: 0x1_0000_0000,
@@ -109,6 +112,9 @@ fn quorate_capabilities_are_appended_after_apache_learner_info_fields() {
         accepted_epoch: Epoch(3),
         sid: Sid(1),
         config_version: 7,
+        waits_for_listing: false,
+        ensemble: None,
+        config: None,
         supports_transfer,
         supports_heartbeats: heartbeats,
         supports_keeper: false,
@@ -164,6 +170,14 @@ fn session_packets_and_rejections_survive_a_round_trip() {
         round_trip(Packet::Sessions(packet), PacketSource::Leader);
     }
     round_trip(Packet::DuplicateId, PacketSource::Leader);
+    round_trip(Packet::Unlisted, PacketSource::Leader);
+    let identified = LearnerInfo {
+        waits_for_listing: true,
+        ensemble: Some(crate::EnsembleId(7)),
+        config: Some("server.1=a:2888:3888".into()),
+        ..INFO
+    };
+    round_trip(Packet::FollowerInfo(identified), PacketSource::Learner);
     round_trip(Packet::ForeignHistory, PacketSource::Leader);
     let servers = vec![(Sid(1), true), (Sid(7), false)];
     round_trip(Packet::KeeperSupport(servers), PacketSource::Leader);

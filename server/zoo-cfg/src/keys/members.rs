@@ -59,7 +59,8 @@ pub(super) const MEMBERS: &[Key] = &[
         .effective_default("8080")
         .doc("admin port of server N. The page and `quorate ensemble` use it too, also without a site, and otherwise assume that all servers have the same port"),
     key("quorate.site.requireContact", Prefixed, Boolean(false))
-        .doc("`true`: a starting server waits until every other site answers, or until its own side serves"),
+        .effective_default("`true` if the site has a quorum by itself")
+        .doc("`true`: a starting server waits until every other site answers, its own side serves, or a person confirms that no site was promoted"),
     key("quorate.ensembleId", Prefixed, TEXT)
         .doc("id of the ensemble. The server refuses a data directory with another id and, outside a site, a server with another id"),
     key("quorate.admitUnlistedServers", Prefixed, Boolean(false))

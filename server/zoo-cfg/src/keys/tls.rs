@@ -62,7 +62,10 @@ pub(super) const CLIENTS: &[Key] = &[
 ];
 
 pub(super) const SERVERS: &[Key] = &[
+    key("quorate.secretFile", Prefixed, PATH)
+        .doc("file with a [secret](../machines/tls.md#between-servers) that all servers share. It replaces the key store and the trust store between servers, and turns `sslQuorum` on"),
     key("sslQuorum", Field, Boolean(false))
+        .effective_default("`false`, `true` with `quorate.secretFile`")
         .reserved()
         .doc("TLS between servers"),
     key("sslQuorumReloadCertFiles", Field, Boolean(true))

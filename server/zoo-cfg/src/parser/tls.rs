@@ -20,6 +20,7 @@ pub use protocols::{TlsProtocols, TlsVersion};
 pub use store::bcfks_unsupported_message;
 pub use store::{StoreFile, StoreKind, StorePassword};
 
+const SECRET_KEY: &str = "quorate.secretFile";
 const DETECTION_TIMEOUT_KEY: &str = "ssl.quorum.handshakeDetectionTimeoutMillis";
 
 /// Whether TLS clients must present a certificate (`ssl.clientAuth`).
@@ -183,11 +184,22 @@ pub fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
 /// # Errors
 /// Fails if a value is invalid, a store is not configured, or a password file is unreadable.
 pub fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
-    let outbound_tls = r.boolean("sslQuorum")?;
+    let secrets = r.absolute_path(SECRET_KEY, "/etc/quorate/secret")?;
+    let outbound_tls = r.boolean_or("sslQuorum", secrets.is_some())?;
     let unification = r.boolean("portUnification")?;
+    let admin = r.boolean("admin.portUnification")? || r.boolean("admin.forceHttps")?;
+    let has_store_for_peers = !admin && !r.with_prefix("ssl.quorum.keyStore.").is_empty();
+    if secrets.is_some() && has_store_for_peers {
+        let why = "the secret replaces ssl.quorum.keyStore and ssl.quorum.trustStore; remove either it or them";
+        return Err(r.invalid(SECRET_KEY, why));
+    }
     if !outbound_tls && !unification {
-        let admin = r.boolean("admin.portUnification")? || r.boolean("admin.forceHttps")?;
-        if !admin && !r.with_prefix("ssl.quorum.keyStore.").is_empty() {
+        if secrets.is_some() {
+            let why = "sslQuorum=false leaves the secret unused; remove that line, or add portUnification=true while you \
+                       turn TLS on";
+            return Err(r.invalid(SECRET_KEY, why));
+        }
+        if has_store_for_peers {
             r.warn(
                 "ssl.quorum.*: no effect; it needs sslQuorum, portUnification, or HTTPS on the admin port",
             );
@@ -199,15 +211,7 @@ pub fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
     } else {
         "portUnification"
     };
-    let Some(key_store) = store(r, "ssl.quorum.keyStore")? else {
-        let why = "the server's key is missing; add ssl.quorum.keyStore.location=<file.pem>";
-        return Err(r.invalid(cause, why));
-    };
-    let Some(trust_store) = store(r, "ssl.quorum.trustStore")? else {
-        let why =
-            "no CA is trusted for the other servers; add ssl.quorum.trustStore.location=<file.pem>";
-        return Err(r.invalid(cause, why));
-    };
+    let (key_store, trust_store) = peer_stores(r, secrets, cause)?;
     let key = "ssl.quorum.hostnameVerification";
     let server_host_verification = match (r.boolean(key)?, r.boolean("fips-mode")?) {
         (false, _) => ServerHostVerification::Unchecked,
@@ -233,6 +237,33 @@ pub fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
             used_for_outbound: true,
         },
     }))
+}
+
+/// Returns the key store and the trust store for other servers, which the key `cause` requires.
+fn peer_stores(
+    r: &Reader,
+    secrets: Option<PathBuf>,
+    cause: &str,
+) -> Result<(StoreFile, StoreFile), ConfigError> {
+    if let Some(path) = secrets {
+        let derived = StoreFile {
+            setting_prefix: SECRET_KEY,
+            path,
+            kind: Some(StoreKind::Secrets),
+            password: None,
+        };
+        return Ok((derived.clone(), derived));
+    }
+    let Some(key_store) = store(r, "ssl.quorum.keyStore")? else {
+        let why = "the server's key is missing; add ssl.quorum.keyStore.location=<file.pem>, or quorate.secretFile=<file>";
+        return Err(r.invalid(cause, why));
+    };
+    let Some(trust_store) = store(r, "ssl.quorum.trustStore")? else {
+        let why =
+            "no CA is trusted for the other servers; add ssl.quorum.trustStore.location=<file.pem>";
+        return Err(r.invalid(cause, why));
+    };
+    Ok((key_store, trust_store))
 }
 
 /// Reads the TLS settings of the admin port, which reuses the `ssl.quorum.*` stores. Returns `None` if HTTPS is

@@ -1,6 +1,8 @@
 //! Simulates servers after a forced recovery or promotion has forked the history. Each branch is called a side, and is
 //! identified by the epoch of its forced config. The original history is side 0.
 
+use std::collections::BTreeSet;
+
 use quorate_admin::site::Tombstone;
 use quorate_admin::status::BlockerPage;
 
@@ -86,7 +88,8 @@ impl Zab {
         let is_alone = is_starting && serving().all(|peer| side_of(peer) != side);
         let gives_way = |peer: &Server| side_of(peer) < side && (is_alone || peer.has_removed(own));
         let yields = own.disk.config.voters.contains(&id) && serving().any(gives_way);
-        let awaits = is_alone && self.peers(id).any(|peer| side_of(peer) > side);
+        let is_behind = self.peers(id).any(|peer| side_of(peer) > side);
+        let awaits = is_alone && (is_behind || self.has_silent_site(id));
         if yields && !own.has_yielded() {
             self.journal.record(format!("server {id} yields"));
             let disk = &mut self.server(id).disk;
@@ -97,6 +100,35 @@ impl Zab {
             self.server(id).process.as_mut().unwrap().is_admitted = !awaits;
         }
         self.servers[&id].takes_part()
+    }
+
+    /// Whether the site of `id` has a quorum by itself, and cannot reach a site that may have replaced it. A promoted site
+    /// expects no answer of a site that has not joined its branch.
+    pub(super) fn has_silent_site(&self, id: u8) -> bool {
+        let (own, side) = (&self.servers[&id], self.side(id));
+        let records = (own.disk.registry.iter()).flat_map(|found| found.registry.sites.values());
+        let sites = records.map(|record| record.servers.keys().copied().collect::<BTreeSet<u8>>());
+        let (own_site, others): (Vec<_>, Vec<_>) = sites.partition(|site| site.contains(&id));
+        let config = &own.disk.config;
+        let is_quorum = |site| config.voters.intersection(site).count() >= config.quorum();
+        let has_joined = |other: &u8| self.side(*other) == side;
+        let answers = |other: &u8| self.are_connected(id, *other);
+        let is_silent =
+            |site: &BTreeSet<u8>| site.iter().any(has_joined) && !site.iter().any(answers);
+        own_site.iter().any(is_quorum) && others.iter().any(is_silent)
+    }
+
+    /// Lets every server that waits for a silent site continue, as `confirm-no-promotion` does.
+    pub(crate) fn confirm_no_promotion(&mut self) {
+        let ids: Vec<u8> = self.servers.keys().copied().collect();
+        for id in ids {
+            if self.servers[&id].blocker() == Some(BlockerPage::AWAITING_SITE)
+                && self.has_silent_site(id)
+            {
+                self.block(id, None);
+                self.server(id).process.as_mut().unwrap().is_admitted = true;
+            }
+        }
     }
 
     pub(super) fn block(&mut self, id: u8, blocker: Option<&'static str>) {

@@ -27,10 +27,20 @@ impl SiteView<'_> {
             let blocker = server.report.as_ref()?.blocker.as_ref()?;
             (blocker.reason == BlockerPage::AWAITING_SITE).then_some((&server.pod, blocker))
         })?;
-        let message = format!(
-            "{pod} waits for another site: {}",
-            printable(&blocker.message)
-        );
+        let message = match blocker
+            .other_server
+            .filter(|_| blocker.awaits_silent_site())
+        {
+            Some(other) => format!(
+                "{pod} does not serve, because the site of server {other} has not answered since its start, and may have \
+                 been promoted. Bring that site or the network back. If you are sure that no other site was promoted, run \
+                 kubectl quorate site confirm-no-promotion {name} -n {namespace}"
+            ),
+            None => format!(
+                "{pod} waits for another site: {}",
+                printable(&blocker.message)
+            ),
+        };
         Some(Finding::new(Reason::AwaitingSite, message))
     }
 

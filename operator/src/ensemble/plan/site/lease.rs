@@ -322,6 +322,7 @@ impl SiteView<'_> {
                 None => Ok(StepGuard::default()),
             };
         }
+        self.check_would_serve_again()?;
         let report = pod
             .report
             .as_ref()
@@ -334,6 +335,19 @@ impl SiteView<'_> {
             expected: expect(Some(report.instance_id.clone())),
             ..self.acquire(step, desired)?
         })
+    }
+
+    /// Fails if a voter's restart would end all service until a person acts. That is so if this site has all votes but none to
+    /// spare, and a standby does not answer: the voter could not learn whether the standby was promoted meanwhile.
+    fn check_would_serve_again(&self) -> Result<(), Wait> {
+        let voters = &self.quorum.members().voters;
+        let needs_all = voters.len() <= 2 && voters.iter().all(|id| self.ensemble.manages(*id));
+        let answers = |id: &u8| report_of(self.observed, *id).is_some();
+        let mut standbys = self.directory.others().iter().filter(|site| !site.votes);
+        match standbys.find(|site| needs_all && !site.servers.keys().any(answers)) {
+            Some(site) => Err(Wait::Standby(site.name.clone())),
+            None => Ok(()),
+        }
     }
 
     /// Whether this is an ensemble that has just become a site. Its servers know nothing of sites until they restart,

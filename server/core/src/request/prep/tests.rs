@@ -29,6 +29,8 @@ fn settings() -> PeerConfig {
     PeerConfig {
         sid: Sid(1),
         joining: None,
+        ensemble_id: None,
+        admits_unlisted: false,
         site_round_ms: None,
         membership: None,
         proposed: None,

@@ -336,7 +336,10 @@ impl Leading {
     ) -> Result<(), RoleOver> {
         let (standalone, room) = (self.standalone, self.room(local));
         let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &request.write {
-            self.synced().collect()
+            // The next round of pings admits the learners that the new config lists.
+            self.ping_at = now.mono;
+            let last = self.stage.broadcast().map_or(Zxid::ZERO, Broadcast::last);
+            self.synced().chain(self.waiting_followers(last)).collect()
         } else {
             Vec::new()
         };

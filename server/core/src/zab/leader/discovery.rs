@@ -306,9 +306,8 @@ impl Leading {
         local: &mut Local,
         out: &mut Outputs,
     ) {
-        let after = None;
         match self.links.get_mut(&id).filter(|l| l.may_have_lost_data) {
-            Some(link) => link.state = LinkState::AwaitWitnesses { last_zxid, after },
+            Some(link) => link.state = LinkState::AwaitWitnesses { last_zxid },
             None => self.start_sync(id, last_zxid, local, out),
         }
     }

@@ -36,7 +36,9 @@ impl Leading {
         for link in self.links.values() {
             let (sid, state) = (link.sid, link.state);
             let (fits_stage, is_admitted) = match state {
-                LinkState::ExpectInfo | LinkState::AwaitOlderLink(_) => (true, false),
+                LinkState::ExpectInfo | LinkState::AwaitListing | LinkState::AwaitOlderLink(_) => {
+                    (true, false)
+                }
                 LinkState::AwaitEpoch => (self.epoch().is_none(), false),
                 LinkState::ExpectAckEpoch => (self.epoch().is_some(), false),
                 LinkState::Rejected => (self.stage.broadcast().is_some(), false),

@@ -1,6 +1,6 @@
 //! The leader's state for one learner connection (Apache's `LearnerHandler`).
 
-use zk_wire::quorum::Packet;
+use zk_wire::quorum::{LearnerInfo, Packet};
 use zk_wire::timeline::LineageClaim;
 use zk_wire::{Epoch, Sid, Zxid};
 
@@ -13,6 +13,7 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
 use crate::time::Mono;
+use crate::trust::PeerConnection;
 use crate::zab::capabilities::Capabilities;
 
 /// The protocol state of a learner link. `Expect*` states wait for a packet from the learner; `Await*` states wait for
@@ -21,6 +22,8 @@ use crate::zab::capabilities::Capabilities;
 pub(crate) enum LinkState {
     /// Waiting for FOLLOWERINFO or OBSERVERINFO.
     ExpectInfo,
+    /// The learner is no member, and its handshake is paused until a config lists it (see `unlisted.rs`).
+    AwaitListing,
     /// Waiting for the leader to choose the new epoch.
     AwaitEpoch,
     /// The handshake is paused until the given older link, from another process with the same server id, closes.
@@ -39,8 +42,6 @@ pub(crate) enum LinkState {
     AwaitWitnesses {
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
-        /// The last proposal before the learner's barrier, once that is proposed.
-        after: Option<Zxid>,
     },
     /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
@@ -68,7 +69,11 @@ pub(crate) enum LinkState {
 /// The leader's connection to one follower or observer.
 #[derive(Debug)]
 pub(crate) struct Link {
+    /// The learner's id, once it is admitted.
     pub(crate) sid: Option<Sid>,
+    pub(crate) connection: PeerConnection,
+    /// The learner's first packet, while the state is `AwaitListing`.
+    pub(crate) unlisted: Option<LearnerInfo>,
     pub(crate) observer: bool,
     /// The id that distinguishes the learner's process from others with the same server id; `None` for Apache servers.
     pub(crate) instance: Option<u64>,
@@ -78,6 +83,8 @@ pub(crate) struct Link {
     pub(crate) has_outdated_timeline: bool,
     /// Whether the learner is a follower that may have lost data.
     pub(crate) may_have_lost_data: bool,
+    /// The last proposal before the barrier of such a follower, once that is proposed (see `witnesses.rs`).
+    pub(crate) barrier_after: Option<Zxid>,
     /// Whether the learner gets segments of the log in place of a snapshot. Cleared if that is not possible.
     pub(crate) wants_log: bool,
     pub(crate) catch_up: CatchUp,
@@ -118,9 +125,17 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(timeout_at: Mono, detector: FailureDetector, now: Mono) -> Self {
+    pub(crate) fn new(
+        connection: PeerConnection,
+        timeout_at: Mono,
+        detector: FailureDetector,
+        now: Mono,
+    ) -> Self {
         Self {
             sid: None,
+            connection,
+            unlisted: None,
+            barrier_after: None,
             observer: false,
             instance: None,
             capabilities: Capabilities::default(),

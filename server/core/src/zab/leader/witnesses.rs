@@ -81,17 +81,24 @@ impl Leading {
         }
         let (mut admitted, mut needs_barrier) = (Vec::new(), false);
         for (id, link) in &mut self.links {
-            let LinkState::AwaitWitnesses { last_zxid, after } = &mut link.state else {
+            let last_zxid = if let LinkState::AwaitWitnesses { last_zxid } = link.state {
+                Some(last_zxid)
+            } else if link.state == LinkState::AwaitListing && link.may_have_lost_data {
+                // The reconfiguration that lists it may hold up all later commits until it is synchronized.
+                None
+            } else {
                 continue;
             };
-            match (positions, *after) {
-                _ if link.precedes_epoch && have_begun => admitted.push((*id, *last_zxid)),
-                (Some((_, committed)), Some(after)) if committed > after => {
-                    admitted.push((*id, *last_zxid));
+            let may_begin = match (positions, link.barrier_after) {
+                _ if link.precedes_epoch && have_begun => true,
+                (Some((_, committed)), Some(after)) => committed > after,
+                (Some((last, _)), None) => {
+                    (link.barrier_after, needs_barrier) = (Some(last), true);
+                    false
                 }
-                (Some((last, _)), None) => (*after, needs_barrier) = (Some(last), true),
-                (None, _) | (_, Some(_)) => {}
-            }
+                (None, _) => false,
+            };
+            admitted.extend(last_zxid.filter(|_| may_begin).map(|last| (*id, last)));
         }
         for (id, last_zxid) in admitted {
             self.start_sync(id, last_zxid, local, out);

@@ -41,6 +41,11 @@ impl Learner {
             // An observer master also forwards the writes of Apache observers, which wait for a transaction.
             accepts_no_room: !local.cfg.like_apache && !local.cfg.observer_masters,
             instance: (!local.cfg.like_apache).then_some(instance),
+            waits_for_listing: !local.cfg.like_apache,
+            ensemble: local.cfg.ensemble_id,
+            config: Some(local.ensemble.text())
+                .filter(|text| !local.cfg.like_apache && text.len() <= LearnerInfo::CONFIG_LEN_MAX)
+                .map(str::to_owned),
         };
         let packet = if self.observer {
             Packet::ObserverInfo(info)
@@ -79,6 +84,19 @@ impl Learner {
             Packet::LeaderInfo(epoch) => epoch,
             Packet::Sessions(packet @ SessionPacket::ReportMoves) => {
                 self.session_packet(packet, local, out);
+                return Ok(());
+            }
+            Packet::Unlisted if self.via_master => {
+                local.election.bypass_masters();
+                return Err(RoleOver("its observer master does not list it".into()));
+            }
+            Packet::Unlisted => {
+                let line = local.ensemble.committed().servers.get(&self.leader);
+                let host = line.map(|line| line.host.clone()).unwrap_or_default();
+                out.push(Output::Event(PeerEvent::Unlisted { host }));
+                // A server that was removed may still hold clients, which must move to a member.
+                local.clients.state_replaced(out);
+                self.answer_ping(Zxid::ZERO, Vec::new(), out);
                 return Ok(());
             }
             Packet::DuplicateId => {

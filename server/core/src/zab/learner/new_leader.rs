@@ -33,6 +33,13 @@ impl Learner {
             let why = "its observer master cannot renew session leases, so it connects to the leader instead";
             return Err(RoleOver(why.into()));
         }
+        // Ignore a config that cannot be parsed, as Apache does.
+        incoming.config = config.and_then(|text| parse_config(text));
+        if (incoming.config.as_ref()).is_some_and(|theirs| local.is_unrelated_leader(theirs)) {
+            let why =
+                "the leader that answers at this address has other members than the elected one";
+            return Err(RoleOver(why.into()));
+        }
         incoming.new_leader = true;
         let from_snapshot = incoming.snapshot.is_some();
         let offer = Offer {
@@ -53,8 +60,6 @@ impl Learner {
         // Write the history before the epoch: a server with the new epoch but not its history could win an election
         // with too little data.
         log_committed(incoming, from_snapshot, local, out)?;
-        // Ignore a config that cannot be parsed, as Apache does.
-        incoming.config = config.and_then(|text| parse_config(text));
         self.leader_config.clone_from(&incoming.config);
         propose_config(incoming, local, out);
         let ack = OnDurable::Ack(self.link, Zxid::new(*epoch, 0));

@@ -22,6 +22,7 @@ use crate::local::{Local, ends_session};
 use crate::request::older_releases::replace_create2_in_multi;
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
+use crate::trust::PeerConnection;
 use crate::zab::Renewer;
 use crate::zab::capabilities::Capabilities;
 use crate::zab::serve_learners::commit_packet;
@@ -47,6 +48,7 @@ enum ObserverLinkState {
 #[derive(Debug)]
 struct ObserverLink {
     sid: Option<Sid>,
+    connection: PeerConnection,
     capabilities: Capabilities,
     /// Whether the observer is being synchronized by a snapshot.
     receives_snapshot: bool,
@@ -181,6 +183,7 @@ impl Learner {
     pub(crate) fn observer_connected(
         &mut self,
         link: LinkId,
+        connection: PeerConnection,
         local: &Local,
         now: Now,
         out: &mut Outputs,
@@ -193,6 +196,7 @@ impl Learner {
         let limit = local.ticks(local.cfg.init_limit + local.cfg.sync_limit);
         let observer = ObserverLink {
             sid: None,
+            connection,
             capabilities: Capabilities::default(),
             receives_snapshot: false,
             state: ObserverLinkState::ExpectInfo,
@@ -498,10 +502,14 @@ impl Learner {
         };
         sync_observers(observer_master, self.leader_supports_keeper, local, out);
         let zxid = local.db.last_applied();
-        let mut silent = Vec::new();
+        let mut dropped = Vec::new();
         for (link, observer) in &observer_master.observers {
             if local.awake.may_time_out() && observer.timeout_at <= now.mono {
-                silent.push(*link);
+                dropped.push((*link, "it was silent for too long"));
+            } else if (observer.sid)
+                .is_some_and(|sid| local.check_peer(sid, &observer.connection).is_err())
+            {
+                dropped.push((*link, "it is no longer a member"));
             } else if observer.stream_open() {
                 let packet = Packet::Ping { zxid };
                 out.push(Output::ToLink {
@@ -510,13 +518,8 @@ impl Learner {
                 });
             }
         }
-        for link in silent {
-            drop_observer(
-                observer_master,
-                link,
-                "it was silent for too long".into(),
-                out,
-            );
+        for (link, why) in dropped {
+            drop_observer(observer_master, link, why.into(), out);
         }
     }
 

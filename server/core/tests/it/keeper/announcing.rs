@@ -11,7 +11,7 @@ use zk_wire::{Epoch, Sid, Xid};
 use super::client::Client;
 use super::{FOLLOWER, Fixture, LEADER, defaults, ensemble, notation};
 use crate::cluster::{ClientEvent, Cluster};
-use crate::helpers::THREE;
+use crate::helpers::{THREE, found};
 use crate::scripted::process;
 
 const ALL: [u8; 2] = [0xff, 0xf6];
@@ -113,8 +113,7 @@ fn voter_without_extensions_closes_only_connections_that_rely_on_keeper_writes()
 fn keeper_write_support_is_unconfirmed_until_every_voter_has_joined_once() {
     let mut c = Cluster::new(THREE);
     c.keeper = vec![1, 2, 3];
-    (1..=2).for_each(|sid| c.start(sid));
-    c.run(5000);
+    found(&mut c, &[1, 2]);
     check(&c, &[1, 2], KeeperWrites::Unconfirmed(Sid(3)));
     c.start(3);
     c.run(1000);
@@ -143,7 +142,13 @@ fn absent_voter_keeps_its_last_support_when_the_others_restart() {
 fn process_refused_for_a_duplicate_id_does_not_change_the_feature_flags() {
     let mut f = Fixture::new(FOLLOWER, defaults);
     let (link, packet) = (LinkId(1000), Packet::FollowerInfo(process(2, 77)));
-    f.c.deliver((Sid(LEADER), Input::LearnerConnected { link }));
+    f.c.deliver((
+        Sid(LEADER),
+        Input::LearnerConnected {
+            link,
+            connection: Box::default(),
+        },
+    ));
     f.c.deliver((Sid(LEADER), Input::LearnerPacket { link, packet }));
     f.c.run(100);
     let refused = (LEADER, PeerEvent::DuplicateRefused { sid: Sid(2) });

@@ -157,6 +157,7 @@ impl Player {
             "wipe" => c.wipe(sid),
             "backup" => self.backup = Some(c.disk(sid).restored(1_000_000)),
             "restore" => c.put_disk(sid, self.backup.clone().expect("a backup")),
+            "bootstrap" => c.bootstrap(sid),
             "accept-loss" => c.deliver((Sid(sid), Input::AcceptLoss)),
             // The epoch in this version is 1 plus 0x10000, the number of epochs that a forced recovery skips.
             "force" => c.set_file(&format!(

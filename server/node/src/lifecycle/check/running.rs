@@ -125,7 +125,7 @@ fn is_same(bind: &BindAddress, listener: &SocketAddr) -> bool {
         })
 }
 
-fn collides(bind: &BindAddress, listener: &SocketAddr) -> bool {
+pub(super) fn collides(bind: &BindAddress, listener: &SocketAddr) -> bool {
     let (hosts, port) = hosts(bind);
     port == listener.port()
         && (listener.ip().is_unspecified()

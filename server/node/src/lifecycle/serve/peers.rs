@@ -22,6 +22,7 @@ use super::tls_keys::{self, Listener};
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
 use crate::driver::PeerPorts;
+use crate::lifecycle::peer_config::ensemble_id;
 use crate::net::connect;
 use crate::net::connection_limiter::ConnectionLimiter;
 use crate::net::election_port::{self, ElectionPort, ElectionSettings};
@@ -81,6 +82,7 @@ pub(super) fn open(
         runtime,
         security: open_tls(context, line, failures)?,
         auth: PeerAuth::new(context.clone(), core.clone(), failures.clone()),
+        failures,
         to_core,
     };
     let Some(line) = line else { return Ok(None) };
@@ -123,6 +125,7 @@ struct PortFactory<'a> {
     runtime: Handle,
     security: PeerSecurity,
     auth: PeerAuth,
+    failures: &'a Arc<PeerFailures>,
     to_core: &'a mpsc::Sender<PeerMessage>,
 }
 
@@ -141,7 +144,9 @@ impl PortFactory<'_> {
         let settings = &self.context.settings;
         let election = ElectionSettings {
             sid,
-            probe_answer: zk_core::io::probe_answer(self.context.clock.seed()),
+            ensemble_id: ensemble_id(settings),
+            failures: self.failures.clone(),
+            process: zk_core::io::probe_answer(self.context.clock.seed()),
             addresses: members::election_addresses(sid, configs, settings.joining.as_ref()),
             connect_timeout: settings.election_connect_timeout,
             handshake_timeout: settings.election_handshake_timeout,

@@ -13,16 +13,12 @@ use crate::site::{MembershipChange, Site};
 /// Spawns the tasks that join the ensemble, and then exchange statements with the other servers.
 pub(super) fn start(
     site: Option<&Arc<Site>>,
-    peer: &Peer,
+    peer: &mut Peer,
     ports: Option<&PeerPorts>,
     pod: Option<&PodIdentity>,
 ) {
     if let Some((site, ports)) = site.zip(ports) {
-        site.start(
-            peer.database().site_registry(),
-            ports.election.clone(),
-            pod.cloned(),
-        );
+        site.start(peer, ports.election.clone(), pod.cloned());
     }
 }
 

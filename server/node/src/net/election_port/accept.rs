@@ -1,7 +1,6 @@
 //! Accepts election connections. A connection from a larger server id is kept; one from a smaller id is closed and
 //! dialed back.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,15 +14,19 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
-use zk_wire::election::InitialMessage;
+use zk_wire::election::{Greeting, InitialMessage};
 
 use super::probe::PROBE_SID;
-use super::{ElectionPort, link};
+use super::{ElectionPort, advertised_addresses, link};
+use crate::net::connect::Target;
 
 const BACKLOG: u32 = 128;
 
 /// Delay between attempts to bind the election port.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time for which a dial-back request may stay silent. A server sends its greeting or closes at once, but a proxy may not.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The election port could not be bound.
 #[derive(Debug, Error)]
@@ -41,6 +44,7 @@ pub async fn run(
     attempts: Option<u32>,
 ) -> Result<(), BindFailed> {
     let (port, several) = (&port, binds.len() > 1);
+    port.lock_peers().bound.clear();
     let accepting = binds.iter().map(|bind| async move {
         let ended = accept_at(port, bind, attempts).await;
         if let (Err(e), true) = (&ended, several) {
@@ -72,6 +76,8 @@ async fn accept_at(
             }
         }
     };
+    let bound = listener.local_addr()?.ip().to_canonical();
+    port.lock_peers().bound.insert(bound);
     accept_all(port, listener).await;
     Ok(())
 }
@@ -105,7 +111,7 @@ async fn handshake(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), St
         return Ok(());
     }
     // Authenticate before comparing server ids, so that only an authenticated server can trigger a dial-back.
-    let stream = port.auth.authenticate_incoming(stream).await?;
+    let mut stream = port.auth.authenticate_incoming(stream).await?;
     let sid = hello.sid;
     if sid == PROBE_SID {
         return port.probes.answer(stream).await;
@@ -113,19 +119,38 @@ async fn handshake(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), St
     if sid == port.sid {
         return Err("the other server has the same id as this one".into());
     }
-    let Some(peer_link) = port.register_peer(&hello, stream.remote_ip()) else {
+    let mut connection = stream.connection();
+    // A connection that is kept brings its greeting later. Apache closes a dial-back request without one.
+    let greeting = match sid < port.sid {
+        true => read_greeting(&mut stream).await,
+        false => None,
+    };
+    let source = port
+        .admit(sid, &mut connection, greeting)
+        .map_err(|why| why.to_string())?;
+    let Some(peer_link) = port.register_peer(&hello, connection.address) else {
         return Err(format!("server {sid} is not a member"));
     };
-    match sid.cmp(&port.sid) {
-        Ordering::Greater => link::spawn(port, &peer_link, stream),
-        Ordering::Less => {
-            drop(stream);
-            peer_link.request_dial_back();
-            port.dial(&peer_link);
-        }
-        Ordering::Equal => {}
+    if sid > port.sid {
+        link::spawn(port, &peer_link, stream);
+        return Ok(());
     }
+    drop(stream);
+    let named = [
+        advertised_addresses(&hello, None),
+        peer_link.configured.clone(),
+    ]
+    .concat();
+    peer_link.request_dial_back(Target::all(source, &named));
+    port.dial(&peer_link);
     Ok(())
+}
+
+/// Reads the greeting of a server that requests a dial-back. Returns `None` if it sends none.
+async fn read_greeting(stream: &mut PeerStream) -> Option<Greeting> {
+    let mut buf = BytesMut::new();
+    let message = timeout(GREETING_TIMEOUT, link::read_message(stream, &mut buf));
+    Greeting::decode(&message.await.ok()?.ok()?)
 }
 
 /// Reads the initial message byte by byte, so as not to consume the votes that follow it.

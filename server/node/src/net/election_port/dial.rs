@@ -9,12 +9,11 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
-use zk_wire::membership::HostPort;
 
 use super::ElectionPort;
 use super::link;
 use super::peer_link::PeerLink;
-use crate::net::connect::AddressPass;
+use crate::net::connect;
 
 /// Initial delay between dial attempts. Doubles after each failure, up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -27,14 +26,14 @@ const JITTER_MAX: Duration = Duration::from_millis(32);
 
 pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     let mut pause = BACKOFF_MIN;
-    while !peer_link.end_dial() {
+    let connect_timeout = port.reachability_timeout.unwrap_or(port.connect_timeout);
+    while let Some(targets) = peer_link.next_attempt() {
         let began = Instant::now();
-        match attempt(&port, &peer_link).await {
+        let introduce = |stream, host| handshake(&port, &peer_link, stream, host);
+        match connect::any(&targets, connect_timeout, introduce).await {
             Ok(Some(stream)) => {
-                // A peer for which SASL is optional reads the first message to find out whether this server logs in.
-                peer_link.requeue();
                 link::spawn(&port, &peer_link, stream);
-                // `link::spawn` has marked the peer as connected, so `end_dial` now ends the loop.
+                // `link::spawn` has taken the unsent message, so `next_attempt` now ends the loop.
                 continue;
             }
             // The peer has a larger id and will dial back. Wait the maximum delay, because a second initial message
@@ -53,37 +52,25 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     }
 }
 
-/// Makes one pass over the peer's addresses. Returns `Ok(None)` if the peer was reached but has the larger id, so that
-/// it will dial back.
-async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<PeerStream>, String> {
-    let mut last = String::new();
-    let addresses = peer_link.dial_addresses();
-    let connect_timeout = port.reachability_timeout.unwrap_or(port.connect_timeout);
-    let mut pass = AddressPass::new(&addresses, connect_timeout);
-    while let Some(dialed) = pass.dial_next().await {
-        last = match dialed {
-            Ok((target, stream)) => match handshake(port, peer_link, stream, target).await {
-                Ok(reached) => return Ok(reached),
-                Err(why) => why,
-            },
-            Err(error) => error.to_string(),
-        };
-    }
-    Err(last)
-}
-
+/// Begins a connection to the peer, whose name is `host`. Returns `Ok(None)` if the peer has the larger id, so that it will
+/// dial back.
 async fn handshake(
     port: &ElectionPort,
     peer_link: &PeerLink,
     stream: TcpStream,
-    target: &HostPort,
+    host: String,
 ) -> Result<Option<PeerStream>, String> {
-    let hello = port.initial_message();
-    let introduced = port.introduce(stream, &target.host, &hello).await;
-    let mut stream = introduced.map_err(|why| format!("{target}: {why}"))?;
+    let mut stream = port
+        .introduce(stream, &host, &port.initial_message())
+        .await?;
     if port.sid > peer_link.sid {
         return Ok(Some(stream));
     }
-    stream.shutdown().await.map_err(|e| e.to_string())?;
+    let greeting = port.greeting(&stream).encode();
+    let sent = link::write_message(&mut stream, greeting).await;
+    // A peer that does not know greetings may already have closed the connection.
+    if let Err(e) = sent.and(stream.shutdown().await) {
+        debug!("closing a dial-back request to {host}: {e}");
+    }
     Ok(None)
 }

@@ -1,5 +1,10 @@
-//! Per-peer state of the election transport: addresses, connection state, and the unsent and last sent messages.
+//! Per-peer state of the election transport: addresses, connections, and the unsent and last sent messages.
+//!
+//! Two processes may claim one server id, and neither a timeout nor an address can tell which is the member. So a new
+//! connection replaces only one of the same process. Otherwise it is kept beside the oldest connection, and both get every
+//! message. A dead connection then fails at its next write, and the leader refuses a second running process.
 
+use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -8,9 +13,14 @@ use zk_wire::Sid;
 use zk_wire::election::IGNORED_NOTIFICATION;
 use zk_wire::membership::HostPort;
 
+use crate::net::connect::Target;
+
 /// A message without effect, for which the peer is dialed. An Apache server repeats its vote on each new connection, and
 /// otherwise only after a backoff of up to a minute.
 const PLACEHOLDER: Bytes = Bytes::from_static(&IGNORED_NOTIFICATION);
+
+/// Maximum number of connections per peer: the oldest and the newest.
+const CONNECTIONS_MAX: usize = 2;
 
 /// The election transport's state for one peer. Outlives individual connections.
 #[derive(Debug)]
@@ -20,26 +30,37 @@ pub(super) struct PeerLink {
     /// The peer's election addresses: from the membership, or as advertised if the peer is not a member.
     pub(super) configured: Vec<HostPort>,
     state: Mutex<State>,
-    /// Wakes the writer task when a message is queued.
-    pub(super) wake: Notify,
     /// Interrupts the dial backoff when the peer requests a dial-back or the link is retired.
     pub(super) interrupt_backoff: Notify,
-    /// Generation number of the current connection. Incrementing it closes that connection.
-    generation: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    unsent: Option<Bytes>,
+    /// The newest message, which each new connection repeats.
     last: Option<Bytes>,
-    connected: bool,
+    /// Whether no connection has been given `last`.
+    is_unsent: bool,
+    /// The open connections, oldest first.
+    connections: Vec<Connection>,
+    /// The number of the newest connection.
+    number: u64,
     dialing: bool,
-    /// Whether the peer has requested a dial-back since the last dial attempt began.
-    dial_back_requested: bool,
-    /// The addresses that the peer advertised in its initial message.
-    advertised: Vec<HostPort>,
+    /// The addresses at which the peer has asked to be dialed back, until the next attempt begins.
+    dial_back: Option<Vec<Target>>,
     /// Whether the peer was removed or changed its address. A retired link is never dialed again.
     retired: bool,
+}
+
+/// An open connection. Dropping it ends the connection's task.
+#[derive(Debug)]
+struct Connection {
+    number: u64,
+    /// The newest message for this connection.
+    outbox: watch::Sender<Option<Bytes>>,
+    /// The peer's process, if it has sent a greeting.
+    process: Option<u64>,
+    /// The remote address, if the peer's ports listen at it.
+    address: Option<IpAddr>,
 }
 
 impl PeerLink {
@@ -48,9 +69,7 @@ impl PeerLink {
             sid,
             configured,
             state: Mutex::default(),
-            wake: Notify::new(),
             interrupt_backoff: Notify::new(),
-            generation: watch::Sender::new(0),
         }
     }
 
@@ -62,122 +81,103 @@ impl PeerLink {
     /// dialed.
     pub(super) fn put(&self, message: Bytes) -> bool {
         let mut state = self.lock();
-        state.unsent = Some(message);
-        self.wake.notify_one();
-        !state.connected
-    }
-
-    /// Queues the last message again, or else a placeholder, unless a message is queued.
-    pub(super) fn requeue(&self) {
-        let mut state = self.lock();
-        let last = state.last.clone().unwrap_or(PLACEHOLDER);
-        state.unsent.get_or_insert(last);
-    }
-
-    /// Takes the unsent message, and keeps a copy to resend on the next connection.
-    pub(super) fn take(&self) -> Option<Bytes> {
-        let mut state = self.lock();
-        let message = state.unsent.take()?;
-        state.last = Some(message.clone());
-        Some(message)
+        for connection in &state.connections {
+            connection.outbox.send_replace(Some(message.clone()));
+        }
+        (state.last, state.is_unsent) = (Some(message), state.connections.is_empty());
+        state.is_unsent
     }
 
     /// Drops the copy of the last message, and replaces an unsent one by a placeholder.
     pub(super) fn forget(&self) {
         let mut state = self.lock();
-        (state.unsent, state.last) = (state.unsent.take().map(|_| PLACEHOLDER), None);
+        state.last = state.is_unsent.then_some(PLACEHOLDER);
     }
 
-    /// Claims the right to dial the peer. Returns false if the link is retired, connected, or already being dialed.
+    /// Claims the right to dial the peer. Returns false if the link is retired or already being dialed.
     pub(super) fn begin_dial(&self) -> bool {
         let mut state = self.lock();
-        !state.retired && !state.connected && !std::mem::replace(&mut state.dialing, true)
+        !state.retired && !std::mem::replace(&mut state.dialing, true)
     }
 
-    /// Stops dialing and returns true if the link is connected or retired, or has neither an unsent message nor a
-    /// dial-back request. Returns false if dialing must continue.
-    pub(super) fn end_dial(&self) -> bool {
+    /// Returns the addresses for the next attempt, in order of preference. Stops dialing and returns `None` if the link is
+    /// retired, or has neither an unsent message nor a dial-back request.
+    pub(super) fn next_attempt(&self) -> Option<Vec<Target>> {
         let mut state = self.lock();
-        let dial_back_requested = std::mem::take(&mut state.dial_back_requested);
-        state.dialing =
-            !state.retired && !state.connected && (state.unsent.is_some() || dial_back_requested);
-        !state.dialing
+        let requested = state.dial_back.take();
+        state.dialing = !state.retired && (state.is_unsent || requested.is_some());
+        let mut targets = requested.unwrap_or_default();
+        targets.extend(Target::all(None, &self.configured));
+        state.dialing.then_some(targets)
     }
 
-    /// Registers a new connection, which replaces the previous one, and requeues the last message if none is unsent.
-    /// Returns the new connection's generation number.
-    pub(super) fn connected(&self) -> u64 {
+    /// Registers a new connection. Returns its number, and its outbox with the last message.
+    pub(super) fn connected(&self) -> (u64, watch::Receiver<Option<Bytes>>) {
         let mut state = self.lock();
-        state.connected = true;
-        if state.unsent.is_none() {
-            state.unsent = state.last.clone();
+        let (outbox, mut messages) = watch::channel(state.last.clone());
+        messages.mark_changed();
+        state.number += 1;
+        let connection = Connection {
+            number: state.number,
+            outbox,
+            process: None,
+            address: None,
+        };
+        if !state.retired {
+            state.is_unsent = false;
+            state.connections.truncate(CONNECTIONS_MAX - 1);
+            state.connections.push(connection);
         }
-        let mut number = 0;
-        self.generation.send_modify(|n| {
-            *n += 1;
-            number = *n;
-        });
-        number
+        (state.number, messages)
     }
 
-    /// Records that the connection with generation `number` has closed. Returns true if it was the current connection
-    /// and a message is unsent, so that the peer must be redialed.
-    pub(super) fn disconnected(&self, number: u64) -> bool {
-        let mut state = self.lock();
-        if *self.generation.borrow() != number {
-            return false;
+    /// Records the greeting of `process` on the connection `number`, and keeps only the newest connection of that process.
+    pub(super) fn greeted(&self, number: u64, process: u64, address: Option<IpAddr>) {
+        let connections = &mut self.lock().connections;
+        if let Some(connection) = connections.iter_mut().find(|c| c.number == number) {
+            (connection.process, connection.address) = (Some(process), address);
         }
-        state.connected = false;
-        state.unsent.is_some()
+        let is_same = |connection: &Connection| connection.process == Some(process);
+        let newest = connections.iter().rfind(|c| is_same(c)).map(|c| c.number);
+        connections.retain(|c| !is_same(c) || Some(c.number) == newest);
     }
 
-    /// Records the peer's request for a dial-back, and closes the current connection, which the peer has evidently
-    /// lost.
-    pub(super) fn request_dial_back(&self) {
+    /// Closes the connection `number`. `has_lost_message` says whether it has failed to deliver one. Returns true if the
+    /// peer must be dialed.
+    pub(super) fn disconnect(&self, number: u64, has_lost_message: bool) -> bool {
         let mut state = self.lock();
-        state.connected = false;
-        state.dial_back_requested = true;
+        state.connections.retain(|c| c.number != number);
+        if has_lost_message && state.connections.is_empty() {
+            state.last.get_or_insert(PLACEHOLDER);
+            state.is_unsent = true;
+        }
+        state.is_unsent
+    }
+
+    /// Records the peer's request to be dialed at `targets`. They can differ from the configured addresses: a server changes
+    /// its address only when it learns that a reconfiguration was committed, which it may have missed.
+    pub(super) fn request_dial_back(&self, targets: Vec<Target>) {
+        self.lock().dial_back = Some(targets);
         self.interrupt_backoff.notify_one();
-        self.generation.send_modify(|n| *n += 1);
     }
 
-    /// Records the addresses that the peer advertises. They can differ from the configured ones: a server changes its
-    /// address only when it learns that a reconfiguration was committed, which it may have missed.
-    pub(super) fn set_advertised(&self, addresses: Vec<HostPort>) {
-        self.lock().advertised = addresses;
+    /// Returns the addresses from which the peer's votes come and at which its ports listen, newest first.
+    pub(super) fn vote_addresses(&self) -> Vec<IpAddr> {
+        let state = self.lock();
+        let newest_first = state.connections.iter().rev();
+        newest_first.filter_map(|c| c.address).collect()
     }
 
-    /// Returns the peer's addresses in dialing order: advertised first, then configured.
-    pub(super) fn dial_addresses(&self) -> Vec<HostPort> {
-        let mut addresses = self.lock().advertised.clone();
-        for address in &self.configured {
-            if !addresses.contains(address) {
-                addresses.push(address.clone());
-            }
-        }
-        addresses
-    }
-
-    /// Closes the peer's connection and permanently stops dialing it.
+    /// Closes the peer's connections and permanently stops dialing it.
     pub(super) fn retire(&self) {
         let mut state = self.lock();
         state.retired = true;
-        state.connected = false;
+        state.connections.clear();
         self.interrupt_backoff.notify_one();
-        self.generation.send_modify(|n| *n += 1);
     }
 
     /// Whether an election connection to the peer is established.
     pub(super) fn is_connected(&self) -> bool {
-        self.lock().connected
-    }
-
-    /// Resolves when the connection with generation `number` is no longer the current one.
-    pub(super) async fn replaced(&self, number: u64) {
-        let mut watch = self.generation.subscribe();
-        // This wait cannot fail, because `self` owns the watch channel's sender.
-        if watch.wait_for(|n| *n != number).await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        !self.lock().connections.is_empty()
     }
 }

@@ -20,10 +20,9 @@ use tokio::time::timeout;
 use zk_core::Input;
 use zk_wire::Sid;
 use zk_wire::election::InitialMessage;
-use zk_wire::membership::HostPort;
 
 use super::ElectionPort;
-use crate::net::connect;
+use crate::net::connect::{self, Target};
 use crate::net::messages::PeerMessage;
 
 /// The id in the initial message of a connection that asks for the acceptor's token.
@@ -93,28 +92,36 @@ impl ElectionPort {
     /// Tells the core if a new connection to the member `sid` gets `answer` within `cnxTimeout`.
     pub fn probe_member(self: &Arc<Self>, sid: Sid, answer: u64) {
         let member = self.lock_peers().members.get(&sid).cloned();
-        for target in member.iter().flat_map(|link| link.configured.clone()) {
-            let port = self.clone();
-            self.runtime.spawn(async move {
-                let attempt = timeout(port.connect_timeout, port.answer_at(&target)).await;
-                let reached = PeerMessage::Input(Input::Reached { sid });
-                let outcome = match attempt.unwrap_or_else(|_| Err("no answer in time".into())) {
-                    Ok(other) if other != answer => Err("another process answers".into()),
-                    Ok(_) => port.to_core.send(reached).await.map_err(|e| e.to_string()),
-                    Err(why) => Err(why),
-                };
-                if let Err(why) = outcome {
-                    tracing::debug!("probe of server {sid} at {target}: {why}");
-                }
-            });
-        }
+        let Some(link) = member else { return };
+        let (port, targets) = (
+            self.clone(),
+            Target::all(link.vote_addresses(), &link.configured),
+        );
+        self.runtime.spawn(async move {
+            let ask = |stream, host| port.expect_answer(stream, host, answer);
+            let probe = connect::any(&targets, port.connect_timeout, ask);
+            let outcome = timeout(port.connect_timeout, probe).await;
+            if let Err(why) = outcome.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                return tracing::debug!("probe of server {sid}: {why}");
+            }
+            let reached = PeerMessage::Input(Input::Reached { sid });
+            if port.to_core.send(reached).await.is_err() {
+                tracing::debug!("shutting down");
+            }
+        });
     }
 
-    async fn answer_at(&self, target: &HostPort) -> Result<u64, String> {
-        let stream = connect::member(target, self.connect_timeout).await;
-        let stream = stream.map_err(|e| e.to_string())?;
-        let (_, mut stream) = self.read_token(stream, &target.host).await?;
-        stream.read_u64().await.map_err(|e| e.to_string())
+    async fn expect_answer(
+        &self,
+        stream: TcpStream,
+        host: String,
+        answer: u64,
+    ) -> Result<(), String> {
+        let (_, mut stream) = self.read_token(stream, &host).await?;
+        match stream.read_u64().await.map_err(|e| e.to_string())? == answer {
+            true => Ok(()),
+            false => Err("another process answers".into()),
+        }
     }
 
     /// Checks that `stream`, a connection to `host`, ends at the process with `token`. The caller limits the time.

@@ -49,7 +49,9 @@ async fn servers(n: i64, running: &[i64]) -> BTreeMap<i64, Server> {
         let (to_core, received) = mpsc::channel(16);
         let settings = ElectionSettings {
             sid: Sid(sid),
-            probe_answer: sid.unsigned_abs(),
+            ensemble_id: Some(EnsembleId(1)),
+            process: sid.unsigned_abs(),
+            failures: Arc::default(),
             addresses: addresses(sid),
             connect_timeout: TIMEOUT,
             handshake_timeout: TIMEOUT,
@@ -95,9 +97,9 @@ fn vote(round: i64) -> Notification {
 async fn next(server: &mut Server) -> (Sid, i64) {
     let message = tokio::time::timeout(TIMEOUT, server.received.recv()).await;
     match message.expect("a notification in time") {
-        Some(PeerMessage::Input(Input::Notification { from, notification })) => {
-            (from, notification.round.0)
-        }
+        Some(PeerMessage::Input(Input::Notification {
+            from, notification, ..
+        })) => (from, notification.round.0),
         other => panic!("{other:?}"),
     }
 }
@@ -121,22 +123,41 @@ fn frame(notification: &Notification) -> BytesMut {
     frame
 }
 
+/// Reads the next vote, and returns its round.
 async fn read_round(stream: &mut TcpStream) -> i64 {
     let read = async {
-        let len = stream.read_i32().await.unwrap();
-        let mut body = vec![0; usize::try_from(len).unwrap()];
-        stream.read_exact(&mut body).await.unwrap();
-        Notification::decode(body.into()).unwrap().round.0
+        loop {
+            let len = stream.read_i32().await.unwrap();
+            let mut body = vec![0; usize::try_from(len).unwrap()];
+            stream.read_exact(&mut body).await.unwrap();
+            if Greeting::decode(&body.clone().into()).is_none() {
+                return Notification::decode(body.into()).unwrap().round.0;
+            }
+        }
     };
     tokio::time::timeout(TIMEOUT, read)
         .await
         .expect("a message in time")
 }
 
+/// Connects as the `process` of server 3 in `ensemble`, which says that it listens at `address`.
+async fn greet(server: &Server, ensemble: u64, process: u64, address: &str) -> TcpStream {
+    let greeting = Greeting {
+        ensemble: Some(EnsembleId(ensemble)),
+        process,
+        address: address.parse().ok(),
+    };
+    let mut stream = hello(&server.address, 3).await;
+    link::write_message(&mut stream, greeting.encode())
+        .await
+        .unwrap();
+    stream
+}
+
 async fn is_closed(mut stream: TcpStream) -> bool {
     let mut rest = Vec::new();
     let end = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
-    end.is_ok() && rest.is_empty()
+    end.is_ok()
 }
 
 #[tokio::test]
@@ -151,17 +172,39 @@ async fn two_servers_exchange_votes_in_both_directions_when_smaller_id_dials_fir
 }
 
 #[tokio::test]
-async fn reconnecting_peer_receives_last_vote_again_and_its_old_connection_is_closed() {
+async fn new_connection_gets_the_last_vote_and_replaces_only_one_of_the_same_process() {
     let servers = servers(3, &[2]).await;
     let two = &servers[&2];
-    let mut first = hello(&two.address, 3).await;
+    let mut first = greet(two, 1, 30, "").await;
     two.port.notify(Sid(3), &vote(1));
     assert_eq!(read_round(&mut first).await, 1);
-    let mut second = hello(&two.address, 3).await;
+    let mut second = greet(two, 1, 30, "").await;
     assert_eq!(read_round(&mut second).await, 1);
     assert!(is_closed(first).await);
-    two.port.notify(Sid(3), &vote(2));
-    assert_eq!(read_round(&mut second).await, 2);
+    for round in 2..5 {
+        let mut claimant = greet(two, 1, 31, "").await;
+        assert_eq!(read_round(&mut claimant).await, round - 1);
+        two.port.notify(Sid(3), &vote(round));
+        assert_eq!(read_round(&mut second).await, round);
+    }
+    assert!(
+        is_closed(greet(two, 2, 32, "").await).await,
+        "another ensemble"
+    );
+    two.port.notify(Sid(3), &vote(5));
+    assert_eq!(read_round(&mut second).await, 5);
+}
+
+#[tokio::test]
+async fn source_of_a_vote_is_dialed_only_if_its_sender_listens_there() {
+    for (claimed, expected) in [("127.0.0.1", 1), ("192.0.2.3", 0), ("", 0)] {
+        let mut servers = servers(3, &[2]).await;
+        let two = servers.get_mut(&2).unwrap();
+        let mut peer = greet(two, 1, 30, claimed).await;
+        peer.write_all(&frame(&vote(1))).await.unwrap();
+        assert_eq!(next(two).await, (Sid(3), 1));
+        assert_eq!(two.port.vote_addresses(Sid(3)).len(), expected, "{claimed}");
+    }
 }
 
 #[tokio::test]

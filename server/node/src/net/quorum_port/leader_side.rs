@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::debug;
+use zk_core::trust::PeerConnection;
 use zk_core::{Input, LinkId};
 use zk_wire::quorum::{Packet, PacketSource, SessionPacket};
 
@@ -198,6 +199,7 @@ struct Learner {
     reader: PeerReader,
     writer: PeerWriter,
     direct: DirectWriter,
+    connection: Box<PeerConnection>,
     /// FOLLOWERINFO, OBSERVERINFO, or the packet that attaches a lease link.
     first: Packet,
     /// Bytes that were already read beyond the first packet.
@@ -222,6 +224,7 @@ async fn handshake(
             .refused
             .warn(Some(address.ip().to_canonical()), line);
     })?;
+    let connection = Box::new(stream.connection());
     let (mut reader, writer, direct) = stream.into_split(PlainWriter::share);
     let mut buf = BytesMut::new();
     let first = next_packet(
@@ -245,6 +248,7 @@ async fn handshake(
         reader,
         writer,
         direct,
+        connection,
         first,
         buf,
     })
@@ -260,6 +264,7 @@ async fn serve(
         mut reader,
         mut writer,
         direct,
+        connection,
         first,
         mut buf,
     } = learner;
@@ -269,6 +274,7 @@ async fn serve(
         let accepted = PeerMessage::LinkAccepted {
             link,
             outbox: outbox.clone(),
+            connection,
         };
         if port.to_core.send(accepted).await.is_err() {
             return "shutting down".into();

@@ -15,13 +15,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 use zk_core::{Input, LinkId};
-use zk_wire::membership::HostPort;
 use zk_wire::quorum::{Packet, PacketSource};
 
 use super::{
     LinkFlowControl, ProgressReporter, close_gracefully, next_link_packet, run_link, snapshot,
 };
-use crate::net::connect::{self, AddressPass};
+use crate::net::connect::{self, Target};
 use crate::net::messages::PeerMessage;
 use crate::net::outbox::{Outbox, PlainWriter};
 use crate::net::peer_auth::PeerAuth;
@@ -43,8 +42,8 @@ const UNREACHABLE_RETRY_WINDOW: Duration = Duration::from_secs(3);
 pub struct Dial {
     /// The id that the core chose for the link. Dialed links have odd ids.
     pub link: LinkId,
-    /// The leader's candidate addresses, tried in order.
-    pub addresses: Vec<HostPort>,
+    /// The leader's candidate addresses, in order of preference.
+    pub addresses: Vec<Target>,
     /// Total timeout for all connection attempts.
     pub timeout: Duration,
 }
@@ -118,40 +117,32 @@ impl LearnerSide {
         why
     }
 
-    async fn connect(&self, leader: &[HostPort]) -> Result<PeerStream, String> {
+    async fn connect(&self, leader: &[Target]) -> Result<PeerStream, String> {
         let start = Instant::now();
         let mut retry_window = self.retry_delay * ATTEMPTS;
         let mut pause = PAUSE_MIN.min(self.retry_delay);
         loop {
-            let mut last = String::new();
-            let mut pass = AddressPass::new(leader, self.attempt_timeout);
-            while let Some(dialed) = pass.dial_next().await {
-                last = match dialed {
-                    Ok((target, stream)) => match self.handshake(stream, target).await {
-                        Ok(stream) => return Ok(stream),
-                        Err(why) => format!("{target}: {why}"),
-                    },
-                    Err(error) => {
-                        if connect::is_unreachable(&error) {
-                            retry_window = retry_window.max(UNREACHABLE_RETRY_WINDOW);
-                        }
-                        error.to_string()
-                    }
-                };
+            let handshake = |stream, host| self.handshake(stream, host);
+            let error = match connect::any(leader, self.attempt_timeout, handshake).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => error,
+            };
+            if connect::is_unreachable(&error) {
+                retry_window = retry_window.max(UNREACHABLE_RETRY_WINDOW);
             }
             if start.elapsed() >= retry_window {
-                return Err(last);
+                return Err(error.to_string());
             }
             sleep(pause + jitter(pause)).await;
             pause = (pause * 2).min(self.retry_delay);
         }
     }
 
-    /// Performs TLS and SASL on `stream`, a connection to `target`.
-    async fn handshake(&self, stream: TcpStream, target: &HostPort) -> Result<PeerStream, String> {
-        let name = zk_dns::certificate_name(&target.host);
+    /// Performs TLS and SASL on `stream`, a connection to the server `host`.
+    async fn handshake(&self, stream: TcpStream, host: String) -> Result<PeerStream, String> {
+        let name = zk_dns::certificate_name(&host);
         let stream = self.security.secure_outgoing(stream, name).await?;
-        self.auth.authenticate_outgoing(stream, &target.host).await
+        self.auth.authenticate_outgoing(stream, &host).await
     }
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {
@@ -213,7 +204,7 @@ mod tests {
     #[tokio::test]
     async fn connect_to_unresponsive_leader_is_retried_after_timeout() {
         let (listener, _queued) = connect::tests::unresponsive_listener();
-        let leader = [host_port(listener.local_addr().unwrap())];
+        let leader = Target::all(None, &[host_port(listener.local_addr().unwrap())]);
         let side = side();
         let accepting = async {
             // Start accepting only after the first connection attempt has timed out.
@@ -235,7 +226,7 @@ mod tests {
         late.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let (dead, _queued) = connect::tests::unresponsive_listener();
         let addresses = [late.local_addr(), dead.local_addr()];
-        let leader = addresses.map(|address| host_port(address.unwrap()));
+        let leader = Target::all(None, &addresses.map(|address| host_port(address.unwrap())));
         let mut side = side();
         side.attempt_timeout = Duration::from_secs(60);
         let mut connecting = std::pin::pin!(side.connect(&leader));
@@ -249,7 +240,7 @@ mod tests {
     #[tokio::test]
     async fn refused_connection_to_leader_fails_before_retry_window_ends() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let leader = [host_port(listener.local_addr().unwrap())];
+        let leader = Target::all(None, &[host_port(listener.local_addr().unwrap())]);
         drop(listener);
         let start = Instant::now();
         assert!(side().connect(&leader).await.is_err());

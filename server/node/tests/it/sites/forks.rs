@@ -52,6 +52,12 @@ fn unreachable(world: &World, ids: &[u8]) -> String {
     ids.iter().map(line).collect()
 }
 
+/// Starts the primary's voters so that they do not wait for the standby.
+fn resume_primary(world: &World, lines: &str) -> Vec<Server> {
+    let lines = format!("quorate.site.requireContact=false\n{lines}");
+    world.start_voters(&EAST, &lines)
+}
+
 #[test]
 fn old_primary_keeps_divergent_writes_until_accept_loss_command_is_run() {
     let world = World::new();
@@ -87,7 +93,7 @@ fn old_primary_stops_serving_after_standby_promotion_even_with_one_way_connectiv
     let world = World::new();
     let (promoted, _) = promote(&world);
     promoted.signal(Signal::STOP);
-    let east = world.start_voters(&EAST, &unreachable(&world, &[21]));
+    let east = resume_primary(&world, &unreachable(&world, &[21]));
     create(&east[0], "/only-east");
     let client = Connection::connect(&east[0].client, None).unwrap();
     promoted.signal(Signal::CONT);
@@ -102,7 +108,7 @@ fn old_primary_stops_serving_after_standby_promotion_even_with_one_way_connectiv
 fn promoted_standby_that_was_down_while_primary_resumed_does_not_serve_even_after_restart() {
     let world = World::new();
     promote(&world).0.kill();
-    let east = world.start_voters(&EAST, "");
+    let east = resume_primary(&world, "");
     create(&east[0], "/only-east");
     let before = version(&east[0].status().unwrap());
 
@@ -128,7 +134,7 @@ fn promoted_standby_stops_serving_after_primary_removes_it_from_site_registry() 
     let world = World::new();
     let (promoted, _) = promote(&world);
     promoted.signal(Signal::STOP);
-    let east = world.start_voters(&EAST, "");
+    let east = resume_primary(&world, "");
     let stored = survey(&east[0], false).registry.unwrap();
     let mut registry = json!(stored.registry);
     registry["sites"].as_object_mut().unwrap().remove("west");
@@ -162,11 +168,11 @@ fn old_primary_with_outdated_shared_secret_waits_and_adopts_new_config_once_secr
 }
 
 #[test]
-fn require_contact_option_blocks_primary_until_standby_is_up_but_not_forced_recovery() {
+fn primary_waits_for_its_standby_but_a_promoted_site_not_for_the_one_that_it_replaced() {
     let world = World::new();
     let (east, west) = primary_and_standby(&world);
     west.into_iter().chain(east).for_each(Server::kill);
-    let lines = world.members(&EAST) + "quorate.site.requireContact=true\n";
+    let lines = world.members(&EAST);
     let mut east = EAST.map(|id| world.start(id, &lines));
     for server in &east {
         wait_blocked(server, "awaiting-site");
@@ -179,7 +185,34 @@ fn require_contact_option_blocks_primary_until_standby_is_up_but_not_forced_reco
     let lost_in = epoch(&east[0]);
     east.into_iter().chain([standby]).for_each(Server::kill);
     let lines = world.forced(21, lost_in) + "quorate.site.requireContact=true\n";
-    world.start(21, &lines).wait_serving();
+    for _ in 0..2 {
+        let mut promoted = world.start(21, &lines);
+        promoted.wait_serving();
+        promoted.kill();
+    }
+}
+
+#[test]
+fn primary_whose_standby_is_down_serves_after_the_command_that_it_names() {
+    let world = World::new();
+    let (east, west) = primary_and_standby(&world);
+    west.into_iter().chain(east).for_each(Server::kill);
+    let mut east = [11, 12].map(|id| world.start(id, &world.members(&EAST)));
+    let confirm = |server: &Server, command: &str| {
+        let mut confirm = quorate();
+        confirm.args(command.split(' ').skip(1));
+        confirm.env("QUORATE_ADMIN", format!("http://{}", server.admin));
+        confirm.output().unwrap().status.success()
+    };
+    let mut command = String::new();
+    for server in &east {
+        let status = wait_blocked(server, "awaiting-site");
+        command = status["blocker"]["command"].as_str().unwrap().to_owned();
+        assert!(server.log_text().contains(&command) && confirm(server, &command));
+    }
+    east[1].wait_serving();
+    assert!(has(&east[1], "/before") && !confirm(&east[1], &command));
+    world.start(13, &world.members(&EAST)).wait_serving();
 }
 
 #[test]

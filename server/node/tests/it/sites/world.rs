@@ -155,7 +155,7 @@ pub(super) fn serving(servers: impl Iterator<Item = Server>) -> Vec<Server> {
 }
 
 /// Posts JSON to the admin port. Returns the status code and the body of the response.
-pub(super) fn post(server: &Server, path: &str, body: &Value) -> (u16, Value) {
+pub(crate) fn post(server: &Server, path: &str, body: &Value) -> (u16, Value) {
     let (body, mut stream) = (body.to_string(), TcpStream::connect(&server.admin).unwrap());
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head = "Host: localhost\r\nContent-Type: application/json\r\nConnection: close";
@@ -223,13 +223,13 @@ pub(super) fn wait_failure(server: &Server, text: &str) -> Value {
     })
 }
 
-pub(super) fn create(server: &Server, path: &str) {
+pub(crate) fn create(server: &Server, path: &str) {
     let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.create(path, b"v", 0).unwrap().error, 0, "{path}");
 }
 
 /// Whether the znode exists. Opening the session is a write, so the server has applied all earlier ones.
-pub(super) fn has(server: &Server, path: &str) -> bool {
+pub(crate) fn has(server: &Server, path: &str) -> bool {
     let mut client = Connection::connect(&server.client, None).unwrap();
     client.get(path).unwrap().is_ok()
 }

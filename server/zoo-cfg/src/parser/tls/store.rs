@@ -17,6 +17,8 @@ pub enum StoreKind {
     Pem,
     /// JKS or PKCS#12. The two share a variant because Java reads both formats under either type name.
     Java,
+    /// The secrets of `quorate.secretFile`, from which the key and the CAs are derived.
+    Secrets,
 }
 
 /// The source of the password of a key or trust store.

@@ -49,6 +49,18 @@ fn after_drill(role: quorate_crd::SiteRole) -> Harness {
 }
 
 #[test]
+fn primary_that_restarts_while_its_standby_is_down_waits_for_a_confirmation() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    world.lose(1);
+    world.zab().restart(1);
+    world.rounds(5);
+    assert_eq!(world.sites[0].degraded_reason(), "AwaitingSite");
+    world.zab().confirm_no_promotion();
+    world.rounds(5);
+    assert!(world.zab().report(1).unwrap().serving);
+}
+
+#[test]
 fn promotion_is_refused_while_a_quorum_serves_or_could_return() {
     let all = "abandon=server.1,server.2,server.3";
     let cut: Fault = |world| world.zab().isolate(0);

@@ -60,6 +60,19 @@ fn only_one_of_two_clusters_racing_for_the_lease_restarts_a_pod() {
 }
 
 #[test]
+fn only_voter_is_not_restarted_while_its_standby_is_down() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    world.lose(1);
+    world.sites[0].template += 1;
+    world.rounds(5);
+    check_said(&world.look(0), "waiting until site b answers");
+    assert_eq!(world.sites[0].updated_pods(), 0);
+    world.recreate(1, Standby);
+    world.settle();
+    assert_eq!(world.sites[0].updated_pods(), 1);
+}
+
+#[test]
 fn lease_is_held_until_the_restarted_pod_is_stable() {
     let mut world = stretched(1, &[0, 1]);
     world.reconcile(1);

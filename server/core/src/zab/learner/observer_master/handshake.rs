@@ -8,6 +8,8 @@ use super::{ObserverLink, ObserverLinkState, ObserverMaster};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
+use crate::local::strangers::report_refusal;
+use crate::trust::Distrust;
 use crate::zab::capabilities::Capabilities;
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::{send_moves, send_sessions};
@@ -21,6 +23,14 @@ pub(super) fn observer_info(
     local: &Local,
     out: &mut Outputs,
 ) -> Result<(), String> {
+    observer.connection.ensemble = info.ensemble;
+    if let Err(reason) = local.check_learner(info, &observer.connection) {
+        if reason == Distrust::Unlisted && info.waits_for_listing && !local.cfg.like_apache {
+            let packet = Packet::Unlisted;
+            out.push(Output::ToLink { link, packet });
+        }
+        return Err(report_refusal(info.sid, &observer.connection, reason, out));
+    }
     let epoch = local.epochs.current();
     let capabilities = Capabilities::negotiate(info, true, &local.cfg);
     if capabilities.quorate {
