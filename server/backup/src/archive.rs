@@ -126,6 +126,7 @@ impl Archive {
                 process: server.process,
                 every_ms: u64::try_from(options.log_every.as_millis()).unwrap_or(u64::MAX),
                 keep_ms: None,
+                lineage: None,
                 ended: false,
             },
             data_dir: server.data_dir,
@@ -262,15 +263,22 @@ impl Archive {
                 LogTail::Gap { is_anchored } => {
                     self.upload_base_snapshot(seen, is_anchored).await?
                 }
-                LogTail::UpToDate => return self.acquire(false).await.map(|()| false),
+                LogTail::UpToDate => return self.accept(seen, false).await.map(|()| false),
                 LogTail::Batch(batch) => {
-                    self.acquire(false).await?;
+                    self.accept(seen, false).await?;
                     if self.upload_batch(*batch, end.zxid, seen).await? {
                         return Ok(true);
                     }
                 }
             }
         }
+    }
+
+    /// Takes the backup over for a history that may continue it. Only from then on do records name its lineage.
+    async fn accept(&mut self, seen: &Observation, is_fork: bool) -> Result<(), BackupError> {
+        self.acquire(is_fork).await?;
+        self.writer.lineage.clone_from(&seen.lineage);
+        Ok(())
     }
 
     async fn read_after(
@@ -331,7 +339,7 @@ impl Archive {
         let judged =
             (self.candidate(seen)).decide_continuity(self.catalog(), is_anchored, &state.sample);
         let start = judged.map_err(|refusal| self.refusal_error(refusal))?;
-        self.acquire(start == Continuity::Fork).await?;
+        self.accept(seen, start == Continuity::Fork).await?;
         // Claim the folder first, so that the snapshot of an agent that is killed does not pass for foreign data.
         if end.is_none() && self.journal.next == 0 {
             self.append(Entry::default()).await?;

@@ -39,6 +39,8 @@ pub struct Catalog {
     /// The last retention period that any agent recorded, in milliseconds.
     pub(crate) keep_ms: Option<u64>,
     pub(crate) ensemble_id: Option<String>,
+    /// The lineage of the newest history in the backup, if an agent has recorded it.
+    pub(crate) lineage: Option<String>,
     pub(crate) last_read_back: Option<ReadBack>,
 }
 
@@ -104,8 +106,12 @@ impl Catalog {
         let (number, entry) = (record.number, record.entry);
         let ensemble = &record.writer.place.ensemble;
         let is_fork = |s: &Snapshot| s.start == Continuity::Fork;
-        if ensemble.is_some() || entry.snapshot.as_ref().is_some_and(is_fork) {
+        let forks = entry.snapshot.as_ref().is_some_and(is_fork);
+        if ensemble.is_some() || forks {
             self.ensemble_id.clone_from(ensemble);
+        }
+        if record.writer.lineage.is_some() || forks {
+            self.lineage.clone_from(&record.writer.lineage);
         }
         self.keep_ms = record.writer.keep_ms.or(self.keep_ms);
         self.writer = Some(record.writer);

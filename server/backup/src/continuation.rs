@@ -1,11 +1,13 @@
 //! Decides whether a server may take over a backup when its log does not continue that backup. Does no I/O.
 //!
-//! - A server of the same ensemble resumes the backup after a gap. It is recognized by its ensemble id, by having the
-//!   backup's last state, or by having a znode that the backup has sampled. If the backup has sampled no znode and was
-//!   never forked, the same ensemble is assumed.
+//! - A server's history is *related* if it has the backup's lineage, its last state, or a znode that the backup has sampled.
+//!   An ensemble id proves nothing, because it comes from `zoo.cfg`, while the data may come from a neighbouring ensemble.
+//!   A backup without a lineage has only weaker signs: the same id, a restore in place, or no sampled znode and no fork.
+//! - A related history resumes the backup after a gap.
 //! - A restored ensemble forks the backup: it starts a new line of transactions. This requires `--after-restore` or the
 //!   original's host and directory, because a copy made for a restore drill has the same data.
-//! - Any other server is refused, unless it has `--after-restore` and no conflicting ensemble id.
+//! - An unrelated history is refused, unless it has `--after-restore` and no conflicting ensemble id. The operator keeps that
+//!   option for the life of a restored ensemble, so it does not apply once the backup has this ensemble's id and a lineage.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -64,6 +66,7 @@ impl NodeSample {
 pub(crate) struct Candidate<'a> {
     pub(crate) location: &'a AgentLocation,
     pub(crate) committed: Zxid,
+    pub(crate) lineage: Option<&'a str>,
     pub(crate) after_restore: bool,
 }
 
@@ -97,6 +100,15 @@ impl Candidate<'_> {
         sample: &NodeSample,
     ) -> Result<Continuity, ContinuationRefusal> {
         let has_same_id = self.check_id(catalog)?;
+        let has_same_lineage = self.lineage.is_some() && self.lineage == catalog.lineage.as_deref();
+        let is_related = has_same_lineage || is_anchored || sample.has_known;
+        if !is_related && catalog.lineage.is_some() {
+            return match (has_same_id, self.after_restore) {
+                (true, _) => Err(ContinuationRefusal::OtherLineage),
+                (false, true) => Ok(Continuity::Fork),
+                (false, false) => Err(ContinuationRefusal::Unrelated),
+            };
+        }
         if self.is_restored(catalog) {
             let writer = catalog.writer.as_ref();
             let is_in_place = writer.is_some_and(|writer| writer.place.is_same(self.location));
@@ -107,7 +119,7 @@ impl Candidate<'_> {
         }
         let is_fork = (catalog.newest_snapshot()).is_some_and(|s| s.history.parent.is_some());
         let has_no_nodes = sample.known.is_empty() && !is_fork;
-        if has_same_id || is_anchored || sample.has_known || has_no_nodes {
+        if is_related || has_same_id || has_no_nodes {
             return Ok(Continuity::Gap);
         }
         (self.after_restore.then_some(Continuity::Fork)).ok_or(ContinuationRefusal::Unrelated)

@@ -508,6 +508,13 @@ pub enum ContinuationRefusal {
          --after-restore"
     )]
     Unrelated,
+    /// The server has the backup's ensemble id, but neither its lineage nor any of its data.
+    #[error(
+        "this server has its quorate.ensembleId, but another lineage and none of its known znodes. Compare `lineage` in \
+         `quorate status` with the leader's: if it differs, this server has joined another ensemble, so empty its data \
+         directory; otherwise the ensemble has begun a new history"
+    )]
+    OtherLineage,
 }
 
 /// The reason why the state before a deletion cannot be chosen automatically.

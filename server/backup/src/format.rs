@@ -236,6 +236,10 @@ pub(crate) struct Writer {
     /// The retention period in milliseconds. Agents of earlier releases do not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_ms: Option<u64>,
+    /// The lineage of the last history that the agent has accepted for the backup. Apache servers have none, and agents of
+    /// earlier releases do not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<String>,
     /// Whether the agent wrote this record at shutdown, to release the backup folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) ended: bool,

@@ -163,6 +163,7 @@ pub(crate) fn parse_agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
         process: agent.process,
         every_ms: agent.every_seconds.saturating_mul(1000),
         keep_ms: None,
+        lineage: None,
         ended: agent.ended,
     };
     Some((writer, checkpoint))

@@ -587,6 +587,8 @@ pub struct Observation {
     pub asked_at: Timestamp,
     /// The server's `quorate.ensembleId`, if known.
     pub ensemble_id: Option<String>,
+    /// The lineage of the server's history, if that is known and final.
+    pub lineage: Option<String>,
     /// The digest of the server's tree at its last committed zxid, if known.
     pub digest: Option<u64>,
 }

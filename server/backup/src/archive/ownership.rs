@@ -71,10 +71,11 @@ impl Archive {
         Ok(())
     }
 
-    pub(super) fn candidate(&self, seen: &Observation) -> Candidate<'_> {
+    pub(super) fn candidate<'a>(&'a self, seen: &'a Observation) -> Candidate<'a> {
         Candidate {
             location: &self.writer.place,
             committed: seen.committed,
+            lineage: seen.lineage.as_deref(),
             after_restore: self.options.after_restore,
         }
     }

@@ -61,6 +61,71 @@ async fn agent_refuses_to_continue_backup_of_another_ensemble() {
     }
 }
 
+/// Returns a server with the ensemble id "ours" that has copied a neighbour in `epoch` by a snapshot.
+fn misled_server(epoch: u32) -> FakeEnsemble {
+    let mut misled = FakeEnsemble::new(77);
+    misled.ensemble_id = Some("ours".to_owned());
+    misled.committed = z(epoch, 0);
+    misled.write(20);
+    misled.rejoin_by_snapshot();
+    misled
+}
+
+#[tokio::test]
+async fn server_that_has_joined_a_neighbour_never_continues_the_backup_despite_its_ensemble_id() {
+    // A neighbour that was once restored has a far higher epoch.
+    for (epoch, options) in [
+        (3, OPTIONS),
+        (3, AFTER_RESTORE),
+        (1 << 20, OPTIONS),
+        (1 << 20, AFTER_RESTORE),
+    ] {
+        let (mut fake, bucket, agent) = backed_up(Some("ours")).await;
+        agent.close(None).await.unwrap();
+        let mut misled = misled_server(epoch);
+        let agent = misled.agent_with(&bucket.store(), None, options).await;
+        let error = refusal(&mut misled, &bucket, agent).await;
+        assert!(error.to_string().contains("another lineage"), "{error}");
+        let mut agent = fake.agent(&bucket.store()).await;
+        fake.write(1);
+        fake.back_up(&mut agent).await;
+    }
+}
+
+#[tokio::test]
+async fn running_agent_does_not_record_a_lineage_that_it_refuses() {
+    let (mut fake, bucket, mut agent) = backed_up(Some("ours")).await;
+    let (own, misled) = (fake.lineage.clone(), misled_server(3));
+    (fake.db, fake.committed, fake.lineage) = (misled.db, misled.committed, misled.lineage);
+    fake.rejoin_by_snapshot();
+    assert!(agent.pass(&fake.observe()).await.unwrap_err().is_fatal());
+    agent.close(None).await.unwrap();
+    assert_eq!(fake.agent(&bucket.store()).await.catalog().lineage, own);
+}
+
+#[tokio::test]
+async fn backup_continues_after_a_gap_with_its_lineage_or_with_one_of_its_znodes() {
+    for keeps_lineage in [true, false] {
+        let (mut fake, bucket, mut agent) = backed_up(Some("ours")).await;
+        fake.go_offline();
+        match keeps_lineage {
+            true => (0..9).for_each(|counter| {
+                fake.commit(SESSION, delete(&format!("/n{}", z(1, counter))));
+            }),
+            // With Apache members, an ensemble can get a second lineage.
+            false => fake.lineage = Some("second".to_owned()),
+        }
+        fake.write(3);
+        fake.rejoin_by_snapshot();
+        fake.back_up(&mut agent).await;
+        let catalog = fake.agent(&bucket.store()).await.catalog().clone();
+        assert_eq!(
+            (catalog.gaps().count(), &catalog.lineage),
+            (1, &fake.lineage)
+        );
+    }
+}
+
 /// Puts a log of an unrelated ensemble that starts at `first` into the bucket, and returns its path.
 fn copy_foreign_log(bucket: &FaultyStore, first: u32, has_digests: bool) -> String {
     let mut other = FakeEnsemble::new(77);

@@ -59,6 +59,8 @@ pub(super) struct FakeEnsemble {
     pub(super) is_apache: bool,
     pub(super) has_digests: bool,
     pub(super) ensemble_id: Option<String>,
+    /// The lineage that the server reports, unless it behaves like Apache.
+    pub(super) lineage: Option<String>,
     pub(super) db: Database,
     pub(super) committed: Zxid,
     pub(super) history: Vec<Committed>,
@@ -100,6 +102,7 @@ impl FakeEnsemble {
             is_apache: false,
             has_digests: true,
             ensemble_id: None,
+            lineage: Some(format!("founded-{began_ms}")),
             db: Database::new(),
             committed: Zxid::ZERO,
             history: Vec::new(),
@@ -336,6 +339,7 @@ impl FakeEnsemble {
         restore(from, target, &self.path()).await.unwrap();
         (self.offline_at, self.uncommitted) = (None, None);
         self.db = load(&self.path());
+        self.lineage = Some(format!("restored-{}", self.now_ms));
         // A real leader derives the first epoch after a restore from the wall clock. Model that as a large jump in the epoch.
         let by_clock = z(self.committed.epoch().0 + Epoch::RECOVERY_GAP, 0);
         self.committed = self.db.last_applied();
@@ -352,6 +356,7 @@ impl FakeEnsemble {
             committed: self.committed,
             asked_at: timestamp(self.now_ms + self.agent_skew_ms),
             ensemble_id: self.ensemble_id.clone(),
+            lineage: self.lineage.clone().filter(|_| !self.is_apache),
             digest: (!self.is_apache).then(|| self.db.digest()),
         }
     }

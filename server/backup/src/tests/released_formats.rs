@@ -61,6 +61,7 @@ async fn pass(reader: &Reader) -> Result<(), BackupError> {
         committed: z(0, COMMITTED.0),
         asked_at: "2026-12-30T00:00:00Z".parse().unwrap(),
         ensemble_id: None,
+        lineage: None,
         digest: None,
     };
     agent.pass(&seen).await

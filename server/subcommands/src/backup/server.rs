@@ -63,7 +63,8 @@ fn host_and_port(text: &str) -> Result<(&str, u16), ServerQueryError> {
 }
 
 impl ServerEndpoint {
-    /// Queries the server for its last committed zxid and, on the admin port, its ensemble id and tree digest.
+    /// Queries the server for its last committed zxid and, on the admin port, its ensemble id, lineage and tree
+    /// digest.
     pub(super) async fn query(&self) -> Result<Observation, ServerQueryError> {
         let asked_at = Timestamp::now();
         match self {
@@ -80,6 +81,7 @@ impl ServerEndpoint {
                     committed: page.zxid_committed,
                     asked_at,
                     ensemble_id: page.ensemble_id,
+                    lineage: page.lineage.filter(|l| l.is_final).map(|l| l.id),
                     digest: digest.filter(|_| page.zxid_applied == page.zxid_committed),
                 })
             }
@@ -93,6 +95,7 @@ impl ServerEndpoint {
                     committed: committed(at, &answer.map_err(silent)??)?,
                     asked_at,
                     ensemble_id: None,
+                    lineage: None,
                     digest: None,
                 })
             }
