@@ -100,7 +100,7 @@ impl Call {
 
     /// Changes the members of the ensemble.
     #[must_use]
-    pub fn reconfig(change: &MembershipChange<u8>) -> Self {
+    pub fn reconfig(change: &MembershipChange<impl Serialize>) -> Self {
         Self::post_json(RECONFIG_PATH, change)
     }
 

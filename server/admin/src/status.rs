@@ -3,6 +3,8 @@
 //! Clients also parse the responses of the previous release, so a new field must be an `Option`. The type parameter
 //! `Id` is the type of server ids; the ids of a `ZkEnsemble` fit in a `u8`.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::capacity::CapacityPage;
@@ -22,6 +24,8 @@ pub struct StatusPage<Id = i64> {
     pub server_id: Id,
     /// Random id of the server process. A changed value means that the server has restarted.
     pub instance_id: String,
+    /// The value by which this process is recognized among the `learners` of its leader.
+    pub instance_hash: Option<String>,
     /// Value of the `quorate.ensembleId` setting.
     pub ensemble_id: Option<String>,
     /// The server's role.
@@ -97,6 +101,9 @@ pub struct StatusPage<Id = i64> {
     /// Server ids for which this server rejected a second running instance in the last minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplicate_ids: Option<Vec<i64>>,
+    /// Faults of the configuration with which the server runs, each with its remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<String>>,
     /// Time since the server process started, in ms.
     pub uptime_ms: u64,
 }
@@ -247,6 +254,10 @@ pub struct RefusalPage {
 pub struct LearnerPage<Id = i64> {
     /// The learner's server id.
     pub server_id: Id,
+    /// The [`StatusPage::instance_hash`] of the learner's process; `None` for an Apache server.
+    pub instance_hash: Option<String>,
+    /// The address from which the learner has connected.
+    pub address: Option<IpAddr>,
     /// Whether the learner's acknowledgements count towards the quorum.
     pub voter: bool,
     /// Whether the learner has finished synchronizing with the leader.

@@ -48,11 +48,19 @@ impl Phase {
     }
 }
 
+/// Identifies the process that has this `PeerConfig::seed` in status reports, which must not reveal the seed.
+#[must_use]
+pub fn instance_hash(seed: u64) -> u64 {
+    crate::hash::sha256_u64(&[b"instance", &seed.to_be_bytes()])
+}
+
 /// The status of a learner, as seen by its leader or observer master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LearnerStatus {
     /// The learner's server id.
     pub sid: Sid,
+    /// The [`instance_hash`] of the learner's process; `None` for an Apache server, and on an observer master.
+    pub instance_hash: Option<u64>,
     /// Whether the learner's acknowledgements count towards a quorum.
     pub voter: bool,
     /// Whether the learner connected as an observer. Otherwise it is a follower, possibly without a vote.

@@ -18,6 +18,7 @@ mod migration;
 mod page;
 mod parameters;
 mod probes;
+mod problems;
 mod reconfig;
 mod restore;
 mod route;

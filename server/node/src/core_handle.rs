@@ -71,6 +71,8 @@ pub struct CoreHandle {
     pub newer_config: watch::Sender<Option<NewerConfig>>,
     /// Becomes true when the shutdown begins and the client ports close.
     pub is_stopping: AtomicBool,
+    /// True while the server has no open client port.
+    pub lacks_client_port: AtomicBool,
     /// Becomes true during shutdown, once the leader is known to have a quorum without this server, so that this server
     /// can stop.
     pub may_leave: watch::Sender<bool>,
@@ -96,6 +98,7 @@ impl CoreHandle {
             bootstrap_result: watch::Sender::new(None),
             loss_result: watch::Sender::new(None),
             is_stopping: AtomicBool::new(false),
+            lacks_client_port: AtomicBool::new(false),
             may_leave: watch::Sender::new(false),
             load_progress: LoadProgress::default(),
             shedding: Mutex::default(),

@@ -20,6 +20,7 @@ use quorate_subcommands::drill::{self, DrillArguments};
 use quorate_subcommands::ensemble_status;
 use quorate_subcommands::inspect;
 use quorate_subcommands::inspect::Inspect;
+use quorate_subcommands::members::{self, Members};
 use quorate_subcommands::status;
 use quorate_subcommands::subtrees::{self, SubtreesArguments};
 use quorate_subcommands::tenants::{self, TenantsArguments};
@@ -94,6 +95,9 @@ enum Command {
         #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
         admin: String,
     },
+    /// Add or remove servers of a running ensemble; run it beside a member that stays
+    #[command(subcommand)]
+    Members(Members),
     /// Move the leadership to another voter; run it beside the leader
     Transfer(TransferArguments),
     /// Print the largest subtrees of a running server
@@ -222,6 +226,7 @@ fn main() -> ExitCode {
         }
         Command::ConfirmNoPromotion(what) => report(confirm::run(&what)),
         Command::Debian(what) => debian::run(&what),
+        Command::Members(what) => report(members::run(&what)),
         Command::Transfer(what) => report(transfer::run(&what)),
         Command::Drill(what) => report(drill::run(&what)),
         Command::Status { admin } => report(status::print(&admin)),

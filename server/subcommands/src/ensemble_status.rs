@@ -30,7 +30,7 @@ struct Listed {
 /// # Errors
 /// Fails if that server does not report its status, or if no member knows a serving leader.
 pub fn print(admin: &str) -> io::Result<()> {
-    let ensemble = remote::block_on(survey(admin))?;
+    let (_, ensemble) = remote::block_on(survey(admin))?;
     for line in ensemble.lines() {
         terminal::write_line(
             &mut io::stdout(),
@@ -45,7 +45,13 @@ pub fn print(admin: &str) -> io::Result<()> {
         .ok_or_else(|| io::Error::other(why))
 }
 
-async fn survey(admin: &str) -> io::Result<Ensemble> {
+/// Returns the status of the server at `admin`, and those of all members that answer. The others are asked after it.
+pub(crate) fn statuses(admin: &str) -> io::Result<(StatusPage, Vec<StatusPage>)> {
+    let (first, ensemble) = remote::block_on(survey(admin))?;
+    Ok((first, ensemble.into_answers()))
+}
+
+async fn survey(admin: &str) -> io::Result<(StatusPage, Ensemble)> {
     let first = status_of(admin).await.map_err(io::Error::other)?;
     let listed = listed_members(admin).await?;
     let (host, port) = remote::host_and_port(admin).map_err(io::Error::other)?;
@@ -67,7 +73,8 @@ async fn survey(admin: &str) -> io::Result<Ensemble> {
         page: (listed.get(&id).and_then(|member| member.page.clone()))
             .or_else(|| Some(format!("http://{admin}/ui"))),
     });
-    Ok(Ensemble::new(join_all(members).await, first.config.clone()))
+    let ensemble = Ensemble::new(join_all(members).await, first.config.clone());
+    Ok((first, ensemble))
 }
 
 /// Returns the admin address of each member on the assumption that all use `port`.

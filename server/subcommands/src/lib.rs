@@ -7,6 +7,7 @@ pub mod drill;
 pub mod ensemble_status;
 pub mod inspect;
 mod local_admin;
+pub mod members;
 pub mod status;
 pub mod subtrees;
 pub mod tenants;

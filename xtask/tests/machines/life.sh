@@ -212,8 +212,7 @@ eventually query 'absent(ALERTS{alertname!~"ZkeOperatorAbsent|ZkFsyncSlow"})'
 step add a server
 member='server.4=zk4.example.com:2888:3888;2181'
 install_server 4 "$member"
-eventually prints 4 'quorate status' '"role": *"follower"'
-prints 1 "$(block 'Add or remove a server' 1)" '"version"'
+prints 1 "$(block 'Add or remove a server' 1)" '^Server 4 is a voter'
 for id in 1 2 3; do on $id "echo '$member' >>/etc/quorate/zoo.cfg"; done
 serving 4
 scrape 's/zk3.example.com:8080/&, zk4.example.com:8080/'
@@ -221,7 +220,7 @@ scrape 's/zk3.example.com:8080/&, zk4.example.com:8080/'
 step remove a server
 scrape 's/zk1.example.com:8080, //'
 for id in 2 3 4; do on $id 'sed -i /^server.1=/d /etc/quorate/zoo.cfg'; done
-prints 2 "$(block 'Add or remove a server' 2)" '"version"'
+prints 2 "$(block 'Add or remove a server' 2)" 'the voters are 2, 3, 4$'
 on 1 "$(block 'Add or remove a server' 3)"
 serving 3
 eventually query 'ensemble:zk_config_voters:last == 3'
@@ -248,10 +247,9 @@ step add an observer
 observer='server.1=zk1.example.com:2888:3888:observer;2181'
 on 1 "rm -r /var/lib/quorate/{members,version-2}; sed -i 's/^server.1=.*/$observer/; \$a $member' /etc/quorate/zoo.cfg"
 on 1 'systemctl start quorate'
-eventually prints 1 'quorate status' '"role": *"(follower|observer)"'
-prints 2 "$(block 'Add or remove a server' 1 | sed "s/$member/$observer/")" '"version"'
+prints 2 "$(block 'Add or remove a server' 1 | sed "s/$member/$observer/")" '^Server 1 is an observer'
 eventually prints 2 'quorate ensemble' '^1 +observer '
-prints 2 "$(block 'Add or remove a server' 2)" '"version"'
+prints 2 "$(block 'Add or remove a server' 2)" '^The members do not include 1;'
 on 1 "$(block 'Add or remove a server' 3)"
 
 step ZkQuorumAtRisk, ZkQuorumLost

@@ -10,6 +10,7 @@ use quorate_observability::custody::blocker_message;
 use quorate_observability::metrics;
 use zk_core::status::Impairment;
 
+use super::problems::no_client_port;
 use super::state::AdminContext;
 
 /// Liveness and readiness fail if the driver (the server's main loop) has published no status for this long.
@@ -59,6 +60,9 @@ fn not_ready_reason(admin: &AdminContext) -> Option<String> {
     }
     if admin.core.is_stopping.load(Relaxed) {
         return Some("the server is stopping".into());
+    }
+    if let Some(why) = no_client_port(admin) {
+        return Some(why);
     }
     let stall = published.disk_stall(&admin.context.settings, admin.context.clock.now().mono);
     let stall = stall.map(|stall| {

@@ -10,9 +10,11 @@ use quorate_observability::capacity::capacity_page;
 use quorate_observability::custody::{blocker_page, fork_page, lineage_page};
 use quorate_observability::election::{election_page, synchronization_page};
 use serde::Serialize;
+use zk_core::status::instance_hash;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 
+use super::problems;
 use super::state::AdminContext;
 use crate::context::ActiveSettings;
 
@@ -65,8 +67,11 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
     let now = admin.context.clock.now().mono;
     let data_dir = &admin.context.settings.data_dir;
     let set_aside_bytes = admin.context.metrics.set_aside_bytes.value();
+    let hex = |value: u64| format!("{value:016x}");
     let learner = |l: &zk_core::status::LearnerStatus| LearnerPage {
         server_id: l.sid.0,
+        instance_hash: l.instance_hash.map(hex),
+        address: None,
         voter: l.voter,
         synced: l.synced,
         lag: l.lag,
@@ -78,6 +83,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         version: env!("CARGO_PKG_VERSION").into(),
         server_id,
         instance_id: admin.instance_id.clone(),
+        instance_hash: Some(hex(instance_hash(admin.context.clock.seed()))),
         ensemble_id: admin.context.settings.ensemble_id.clone(),
         role: published.mode_name().into(),
         phase: s.phase.name().into(),
@@ -94,7 +100,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         zxid_logged: s.zxid_logged,
         zxid_committed: s.zxid_committed,
         zxid_applied: s.zxid_applied,
-        digest: format!("{:016x}", s.digest),
+        digest: hex(s.digest),
         nodes: s.nodes,
         sessions: s.sessions,
         connections: admin.port.clients.count(),
@@ -115,6 +121,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         leader_changes: (!s.standalone).then(|| admin.context.history.leader_changes()),
         peer_failures: peer_failures(admin),
         duplicate_ids: admin.peer_failures.duplicate_ids(),
+        problems: problems::all(admin, &published),
         uptime_ms: admin.context.clock.elapsed_ms(),
     }
 }

@@ -244,8 +244,10 @@ fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
         };
         warn!(
             "the data has a later list of members from a reconfiguration, so a leader needs a quorum of it too: {}. \
-             A host in the domain `invalid` stands for an address that zoo.cfg lacks, until another member reports it. That needs no action while \
-             there is a leader. If this is a copy, or most of those servers are lost for good, stop all servers, \
+             A host in the domain `invalid` stands for an address that zoo.cfg lacks, until another member reports it. \
+             Editing zoo.cfg changes no vote, and absent voters still count: once there is a leader, use `quorate members \
+             remove` and `quorate members add`, or correct zoo.cfg. If there is no leader, because this is a smaller copy \
+             or most of those servers are lost for good, stop all servers, \
              and keep the unlisted ones stopped, or there will be two leaders. Then {remedy} on every listed server, \
              with the highest version that any of them logs. That gives up the writes that they lack",
             stored.lines().join(",")

@@ -39,6 +39,7 @@ mod limits;
 mod loading;
 mod lost_data;
 mod member_lists;
+mod members;
 mod memory;
 mod metrics;
 mod overview_stream;

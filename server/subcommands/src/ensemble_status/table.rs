@@ -75,6 +75,12 @@ impl Ensemble {
             .filter(|status| status.is_serving_leader())
     }
 
+    /// Returns the statuses of the members that have answered.
+    pub(super) fn into_answers(self) -> Vec<StatusPage> {
+        let members = self.members.into_iter();
+        members.filter_map(|member| member.status.ok()).collect()
+    }
+
     /// Returns the id and epoch of the serving leader or standalone server, even if only its learners have answered.
     pub(super) fn leader(&self) -> Option<(i64, u32)> {
         let status = self.newest_serving()?;
@@ -232,8 +238,9 @@ fn reported_problems(status: &StatusPage) -> Vec<String> {
         }),
         refused.map(|refusal| format!("it has refused its new settings: {}", refusal.error)),
     ];
-    let failures = status.peer_failures.iter().flatten().cloned();
-    found.into_iter().flatten().chain(failures).collect()
+    let listed = status.problems.iter().chain(&status.peer_failures);
+    let listed = listed.flatten().cloned();
+    found.into_iter().flatten().chain(listed).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::broadcast::Broadcast;
 use super::lag::LagReport;
 use super::link::{Link, LinkState};
 use crate::local::Local;
-use crate::status::{DiskLag, LearnerStatus};
+use crate::status::{DiskLag, LearnerStatus, instance_hash};
 
 impl Leading {
     pub(crate) fn proposals_outstanding(&self) -> u64 {
@@ -47,6 +47,7 @@ impl Leading {
             let behind = self.lag_report(link, local);
             Some(LearnerStatus {
                 sid,
+                instance_hash: link.instance.map(instance_hash),
                 voter: !link.observer && local.ensemble.is_voter(sid),
                 observer: link.observer,
                 synced: link.is_responsive(),

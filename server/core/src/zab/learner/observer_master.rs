@@ -166,6 +166,7 @@ impl Learner {
         let status = |observer: &ObserverLink| {
             Some(LearnerStatus {
                 sid: observer.sid?,
+                instance_hash: None,
                 voter: false,
                 observer: true,
                 synced: observer.state == ObserverLinkState::Serving,

@@ -247,6 +247,7 @@ mod tests {
     fn learner(sid: i64, voter: bool, synced: bool, lag: u64) -> LearnerStatus {
         LearnerStatus {
             sid: Sid(sid),
+            instance_hash: None,
             voter,
             observer: !voter,
             synced,

@@ -1,6 +1,7 @@
 //! Opens the client ports, and rebinds the main client port when a reconfiguration changes its address.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_process::listen::listen;
@@ -38,9 +39,21 @@ impl ClientListeners {
         at: Option<watch::Receiver<Option<BindAddress>>>,
     ) -> JoinSet<()> {
         let mut listeners = JoinSet::new();
+        let (core, has_fixed) = (port.core.clone(), !self.fixed.is_empty());
+        let report = move |is_open: bool| {
+            core.lacks_client_port
+                .store(!is_open && !has_fixed, Relaxed);
+        };
+        report(self.listener.is_some());
         match (at, self.plain) {
             (Some(at), Some(mode)) => {
-                listeners.spawn(follow_client_address(port.clone(), mode, self.listener, at));
+                listeners.spawn(follow_client_address(
+                    port.clone(),
+                    mode,
+                    self.listener,
+                    at,
+                    report,
+                ));
             }
             (_, plain) => self.fixed.extend(self.listener.zip(plain)),
         }
@@ -92,12 +105,13 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
 }
 
 /// Accepts clients on `listener`, and rebinds whenever the membership changes the address. Existing connections stay
-/// open.
+/// open. `report` learns whether the port is open after each attempt.
 async fn follow_client_address(
     port: Arc<ClientPort>,
     mode: ListenerMode,
     mut listener: Option<TcpListener>,
     mut at: watch::Receiver<Option<BindAddress>>,
+    report: impl Fn(bool),
 ) {
     let backlog = port.context.settings.client_backlog;
     loop {
@@ -124,7 +138,9 @@ async fn follow_client_address(
                 }
                 Err(e) => warn!("client port: {e}; trying again"),
             }
+            report(false);
             tokio::time::sleep(REBIND_PAUSE).await;
         };
+        report(listener.is_some());
     }
 }
