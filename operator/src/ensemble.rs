@@ -2,7 +2,7 @@
 //!
 //! 1. `ownership` reads the object and checks that this operator manages it.
 //! 2. `validate` converts the spec into a `ValidatedEnsemble`.
-//! 3. `observe` reads the cluster and queries the servers.
+//! 3. `observe` reads the cluster and queries the servers. The reports of servers that serve another ensemble are discarded.
 //! 4. `precheck` stops at name conflicts and at copied volumes, and rebuilds a lost status. With that status, a
 //!    site is validated once more, and its new observer zones get ids that no other member uses.
 //! 5. `plan` computes the conditions and at most one disruptive step.
@@ -117,6 +117,7 @@ async fn run_stages<M: Members>(
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let survey = observe::site::add_survey(&context.members, &credential, &ensemble, &mut observed);
     Box::pin(survey).await;
+    plan::discard_foreign_reports(&ensemble, &mut observed);
     #[cfg(test)]
     let ensemble = model::tap::after_observation(ensemble, &mut observed);
     match precheck::check(&object, &ensemble, &observed) {

@@ -273,6 +273,9 @@ pub(crate) fn voter(
             leader_changes: Vec::new(),
             blocker: None,
             instance_id: "first".to_owned(),
+            instance_hash: None,
+            ensemble_id: Some(ensemble.ensemble_id.clone()),
+            lineage: None,
             role: if id == leader {
                 Role::Leader
             } else {

@@ -74,7 +74,8 @@ reasons! {
         ObserversUnavailable "an observer has not been ready for two minutes" => "the same";
         DeadlineExceeded "a pod has not been ready for ten minutes. Restarts have stopped" => "fix the cause, or revert the change";
         VoterReplaced "a replacement has the vote of an unavailable voter" => "[bring the node back, or delete the pod](../kubernetes/change.md#replace-a-voter-whose-node-is-lost)";
-        DuplicateServerId "the leader has refused a second running server with a member's id" => "stop that server: an old one from before a migration, a clone, or a force-deleted pod. If it is an observer of another site, [change its ids](../sites/set-up.md#server-ids)";
+        JoinedOtherEnsemble "a pod serves the data of another ensemble, which it has joined at a reused address while it was empty. Writes through it have gone to that ensemble" => "delete the pod and its claims, as the message says. For the backup pod, this is a reason of `BackupHealthy`";
+        DuplicateServerId "a second running server has a member's id. Either the leader has refused it, or it keeps the member out" => "stop that server: an old one from before a migration, a clone, or a force-deleted pod. If it is an observer of another site, [change its ids](../sites/set-up.md#server-ids)";
         QuorumLost "no leader has a quorum" => "see the runbook [ZkQuorumLost](../runbooks/ZkQuorumLost.md)";
         HistoryConflict "a server refuses the leader, which lacks its writes, for example after a recovery" => "[choose one history](../runbooks/ZkMemberBlocked.md#two-histories-conflict). `kubectl quorate export-diff` saves the writes, and `kubectl quorate accept-loss` gives them up";
         WitnessMissing "a running voter has lost data, so the election waits for an absent one" => "[start the absent voter](../runbooks/ZkMemberBlocked.md#a-witness-is-missing)";

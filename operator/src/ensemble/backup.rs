@@ -50,6 +50,13 @@ fn evaluate(
     let (name, namespace) = (ensemble.backup_pod(), &ensemble.namespace);
     let is_young = |since: Timestamp| now.as_second() - since.as_second() <= START_GRACE_S;
     let pod = backup.pod.as_ref();
+    if let Some(pod) = pod.filter(|pod| pod.serves_other_ensemble) {
+        let advice = pod.other_ensemble_advice(ensemble, true);
+        let message = format!(
+            "{advice}. If its agent has uploaded that data to {url}, also move spec.backup to a new folder"
+        );
+        return (ConditionStatus::False, Reason::JoinedOtherEnsemble, message);
+    }
     let unready = pod.and_then(|pod| pod.unready_since.filter(|_| pod.ready_since.is_none()));
     let report = backup.report.as_ref();
     let error = report.and_then(|report| report.error.as_ref());

@@ -15,7 +15,7 @@
 //! `Cluster` and `Zab` hold the state. Most other files add one component's behavior to them as an `impl` block, together
 //! with the types that only this component needs.
 //!
-//! Left out: watches, the resources of nodes, DNS, the CRD's validation rules, TLS handshakes and damaged disks.
+//! Left out: watches, the resources of nodes, DNS except for stale names, the CRD's validation rules, TLS handshakes and damaged disks.
 
 pub(super) mod admission;
 pub(super) mod api;

@@ -49,7 +49,7 @@ pub use self::outages::OutageCause;
 use self::owners::{ObjectOwners, is_owned};
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
-pub(super) use self::pods::read_pod;
+pub(super) use self::pods::{SERVES_OTHER_ENSEMBLE, read_pod};
 pub use self::prune::{Prunable, PrunableKind};
 use self::prune::{needed_voter_ids, to_prune};
 pub use self::references::ReferenceFault;
@@ -416,7 +416,7 @@ impl Observed {
         self.servers().chain(backup)
     }
 
-    fn all_pods_mut(&mut self) -> impl Iterator<Item = (u8, &mut ServerPod)> {
+    pub(super) fn all_pods_mut(&mut self) -> impl Iterator<Item = (u8, &mut ServerPod)> {
         let backup = self.backup.pod.iter_mut().map(|pod| (self.backup.id, pod));
         let observers = self
             .observers

@@ -47,6 +47,7 @@
 //!
 //! - A voter is *in sync* if the leader confirms it and it does not lag (`lag.rs`). No step and no eviction (`evictions.rs`)
 //!   makes the quorum depend on another voter. A volume is deleted only if a quorum of the others has logged all commits.
+//! - A server counts only with the ensemble's lineage, and a learner only if it is the member's own process (`identity.rs`).
 //! - A rollout restarts an in-sync voter only if all voters are in sync and no reconfiguration is in progress. Every
 //!   voter must also have been ready for `STABILIZATION_S`, except outdated unready voters, which go first. Within the
 //!   unready and the ready group, the leader goes last.
@@ -86,6 +87,7 @@ mod data_loss;
 mod directory;
 mod evictions;
 mod health;
+mod identity;
 mod joining;
 mod lag;
 mod member_lines;
@@ -95,6 +97,7 @@ mod peer_tls;
 mod quorum;
 mod recovery;
 mod replace;
+mod reports;
 mod retention;
 mod rollout;
 mod safeguards;
@@ -123,6 +126,7 @@ use zk_wire::Zxid;
 pub(crate) use bootstrap::BootstrapState;
 pub(super) use conditions::is_unhealthy;
 pub(super) use custody::protected_sets;
+pub(super) use identity::discard_foreign_reports;
 pub(super) use lag::reports_all_in_sync;
 pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;

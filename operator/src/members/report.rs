@@ -5,7 +5,8 @@ use std::fmt;
 
 use quorate_admin::capacity::CapacityPage;
 use quorate_admin::status::{
-    BlockerPage, LeaderChangePage, LearnerPage, MigrationPage, SettingsPage, StatusPage,
+    BlockerPage, LeaderChangePage, LearnerPage, LineagePage, MigrationPage, SettingsPage,
+    StatusPage,
 };
 use quorate_admin::{History, Role};
 use quorate_crd::MemberRole;
@@ -64,6 +65,12 @@ pub struct MemberReport {
     pub server_id: u8,
     /// Random id of the server process; changes on every restart.
     pub instance_id: String,
+    /// The value by which the process is recognized among its leader's learners. Servers of 0.4.0 report none.
+    pub instance_hash: Option<String>,
+    /// The `quorate.ensembleId` in the server's settings.
+    pub ensemble_id: Option<String>,
+    /// The lineage of the server's history, once a quorum has confirmed one.
+    pub lineage: Option<LineagePage>,
     /// The server's current role in the ensemble.
     pub role: Role,
     /// Whether the server is serving clients. False in read-only mode and in an unknown role, so that such a server
@@ -120,6 +127,9 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
         Ok(Self {
             server_id: page.server_id,
             instance_id: page.instance_id,
+            instance_hash: page.instance_hash,
+            ensemble_id: page.ensemble_id,
+            lineage: page.lineage,
             serving,
             role: page.role,
             leader: page.leader,

@@ -110,6 +110,13 @@ impl Cluster {
     /// Returns the status report of the backup agent in the pod of server `id`; `None` if the server is not running.
     pub(super) fn backup_report(&mut self, zab: &mut Zab, id: u8) -> Option<BackupPage> {
         self.run_backup(zab);
+        // The agent of the previous release copies the neighbour, and reports no problem.
+        if zab.serves_neighbour(id) {
+            return Some(BackupPage {
+                archived_at: Some(clock()),
+                ..BackupPage::default()
+            });
+        }
         let backup = &self.backup;
         let gaps = backup.gaps.iter().filter(|_| !backup.hides_gaps);
         let error = match zab.leader_of(id) {

@@ -10,6 +10,7 @@ use super::kubelet::Pod;
 use super::sets::ordinals;
 use super::store::{items, text};
 use super::zab::Zab;
+use super::zab::strangers::NEIGHBOUR;
 
 /// If a voter lags by this many seconds, the status must not say `Ready=True`.
 const READY_LAG_S: i64 = 11;
@@ -24,6 +25,19 @@ impl Cluster {
         let says = |kind, status: &str| self.condition(kind)["status"] == status;
         if zab.is_forced || self.condition("Ready")["reason"] == "Stopped" {
             return Ok(());
+        }
+        let misled = self
+            .pods
+            .iter()
+            .filter(|(_, pod)| zab.serves_neighbour(pod.server_id));
+        for (name, _) in misled {
+            let kind = match *name == self.backup_pod().0 {
+                true => "BackupHealthy",
+                false => "Ready",
+            };
+            if says(kind, "True") {
+                return Err(format!("{kind}=True, but {name} serves the neighbour"));
+            }
         }
         let config = zab.config();
         let voters = self.pods.iter();
@@ -72,6 +86,30 @@ impl Cluster {
                 format!("the budget admits the eviction of voter {id}, which writes need"),
             ),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks, after a reconcile, that the status neither has the neighbour's members, nor reports strangers where there are none.
+    pub(crate) fn check_strangers(&self, zab: &mut Zab) {
+        let status = &self.ensemble()["status"];
+        let mut lines = items(&status["membership"]["lines"]).iter();
+        if lines.any(|line| text(line, "").contains(NEIGHBOUR)) {
+            zab.journal
+                .fail("the neighbour's members are recorded".to_owned());
+        }
+        let mut messages = items(&status["conditions"])
+            .iter()
+            .map(|found| text(found, "/message"));
+        let is_alarm = |message: &&str| {
+            ["data of another ensemble", "another process"]
+                .iter()
+                .any(|words| message.contains(words))
+        };
+        if let Some(message) = messages
+            .find(is_alarm)
+            .filter(|_| !zab.strangers.has_got_in)
+        {
+            zab.journal.fail(format!("a false alarm: {message}"));
         }
     }
 

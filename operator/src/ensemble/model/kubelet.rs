@@ -220,7 +220,9 @@ impl Cluster {
     /// Updates the status of the pods. A pod becomes unready at once, and ready with the probability `percent`.
     pub(crate) fn report_pods(&mut self, zab: &mut Zab, percent: u64) {
         for (name, pod) in &mut self.pods {
-            let serves = zab.leader_of(pod.server_id).is_some() && pod.ends_at.is_none();
+            let id = pod.server_id;
+            let serves =
+                (zab.leader_of(id).is_some() || zab.serves_neighbour(id)) && pod.ends_at.is_none();
             let was_ready = pod.is_ready;
             pod.is_ready = serves
                 && !self.mute_images.contains(&pod.image)

@@ -1,8 +1,8 @@
 //! An abstract model of Zab: each server's disk, process and leader, and the acknowledged transactions.
 //!
 //! It covers partially replicated proposals, reconfigurations, lost disks, slow servers, observers, partitions between sites
-//! (Kubernetes clusters), histories forked by a forced recovery, Apache servers that ignore reconfigurations, and the handover of
-//! votes from Apache servers in a migration. An election and a synchronization are atomic.
+//! (Kubernetes clusters), histories forked by a forced recovery, Apache servers that ignore reconfigurations, the handover of
+//! votes from Apache servers in a migration, and servers of other ensembles. An election and a synchronization are atomic.
 //!
 //! Servers are keyed by their ids. The old server of a migration shares its id with a new one, so its key is `OLD_BASE`
 //! plus the id.
@@ -12,6 +12,7 @@ mod forks;
 mod invariants;
 mod lag;
 mod protocol;
+pub(crate) mod strangers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,7 @@ use quorate_admin::site::VersionedRegistry;
 
 use self::lag::Queued;
 pub(crate) use self::lag::Slowness;
+use self::strangers::Strangers;
 use super::clients::Clients;
 use super::journal::Journal;
 use super::now_s;
@@ -68,6 +70,10 @@ pub(crate) struct Disk {
     pub(crate) proposed: Option<Membership>,
     /// The ensemble id stored on the disk. The server refuses to start with any other `quorate.ensembleId`.
     pub(crate) ensemble_id: Option<String>,
+    /// The lineage of the history, from the last Quorate leader.
+    lineage: Option<u32>,
+    /// Whether the server has joined the neighbouring ensemble. The other fields then describe an empty disk.
+    pub(crate) has_neighbours_data: bool,
     registry: Option<VersionedRegistry>,
     /// Whether the disk has a restored backup, which the server loads on the bootstrap request.
     has_backup: bool,
@@ -181,6 +187,7 @@ pub(crate) struct Zab {
     pub(crate) journal: Journal,
     pub(crate) clients: Clients,
     pub(crate) tenants: Tenants,
+    pub(crate) strangers: Strangers,
     /// The serving voters that an operator has stopped and that have not rejoined. Maps the server id to the
     /// instance number of the stopped process.
     away: BTreeMap<u8, u32>,
@@ -208,6 +215,7 @@ impl Zab {
             journal: Journal::default(),
             clients: Clients::default(),
             tenants: Tenants::default(),
+            strangers: Strangers::default(),
             away: BTreeMap::new(),
             survivor: None,
             serial: 0,

@@ -12,7 +12,11 @@ use super::changes::changes;
 use super::containers::{self, ContainerProblem, Fault, is_crashing, pod_problem, server};
 use super::outages::{OutageCause, outage_cause};
 use crate::ensemble::build::{ADDRESS_LABELS, CONFIG_ANNOTATION, ConfigFile};
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::MemberReport;
+
+/// Describes a pod with `serves_other_ensemble`, after its name.
+pub(in crate::ensemble) const SERVES_OTHER_ENSEMBLE: &str = "serves the data of another ensemble";
 
 /// The indexes of the connect string's addresses that lead to a pod.
 pub(crate) type Addresses = BTreeSet<usize>;
@@ -67,7 +71,9 @@ pub struct ServerPod {
     pub config_key: Option<String>,
     /// Descriptions of how the pod differs from its StatefulSet's current template.
     pub changes: Vec<String>,
-    /// The server's status report; `None` if the server did not answer.
+    /// Whether the server serves the history of another ensemble.
+    pub serves_other_ensemble: bool,
+    /// The server's status report; `None` if the server did not answer, or serves another ensemble.
     pub report: Option<MemberReport>,
 }
 
@@ -80,6 +86,23 @@ impl ServerPod {
             }
             _ => "",
         }
+    }
+
+    /// Says that the server has joined another ensemble, and how to discard the data that it got there.
+    pub(in crate::ensemble) fn other_ensemble_advice(
+        &self,
+        ensemble: &ValidatedEnsemble,
+        has_claims: bool,
+    ) -> String {
+        let (pod, namespace) = (&self.pod, &ensemble.namespace);
+        let claims = match has_claims {
+            true => format!("{}, and then ", ensemble.claim_deletion_command(pod)),
+            false => String::new(),
+        };
+        format!(
+            "{pod} {SERVES_OTHER_ENSEMBLE}, which it has probably joined at a reused address, and writes through it go there; \
+             run {claims}kubectl delete pod {pod} -n {namespace}"
+        )
     }
 
     /// Returns the `zoo.cfg` that the pod mounts.
@@ -181,6 +204,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
             .cloned(),
         config_key: pod.spec.as_ref().and_then(ConfigFile::mounted_key),
         changes: Vec::new(),
+        serves_other_ensemble: false,
         report: None,
     })
 }

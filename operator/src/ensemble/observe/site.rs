@@ -161,6 +161,9 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
     MemberReport {
         server_id: id,
         instance_id: String::new(),
+        instance_hash: None,
+        ensemble_id: None,
+        lineage: None,
         serving: role.is_some(),
         role: role.unwrap_or(Role::Looking),
         leader: None,
@@ -259,8 +262,8 @@ pub(in crate::ensemble) async fn add_survey<M: Members>(
     join_all(refreshed).await;
 }
 
-/// Asks the servers that answered, those that serve first, until one of them returns a survey. If the peer ports have
-/// to be tested, all serving servers are asked concurrently.
+/// Asks the servers that answered, those that serve with known members first, until one of them returns a survey. If the
+/// peer ports have to be tested, all of those are asked concurrently.
 async fn survey<M: Members>(
     members: &M,
     credential: &Credential,
@@ -271,9 +274,11 @@ async fn survey<M: Members>(
     let mut servers: Vec<(&MemberReport, IpAddr)> = pods
         .filter_map(|pod| Some((pod.report.as_ref()?, pod.ip?)))
         .collect();
-    servers.sort_by_key(|(report, _)| !report.serving);
+    let is_preferred =
+        |report: &MemberReport| report.serving && !ensemble.has_unknown_members(report);
+    servers.sort_by_key(|(report, _)| (!is_preferred(report), !report.serving));
     let testers = match needs_reachability(ensemble, observed) {
-        true => servers.partition_point(|(report, _)| report.serving),
+        true => servers.partition_point(|(report, _)| is_preferred(report)),
         false => 0,
     };
     let ask = |ip, check_reachability| {

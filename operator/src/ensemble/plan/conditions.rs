@@ -11,6 +11,7 @@ mod lag;
 mod progress;
 mod ready;
 mod site;
+mod strangers;
 
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_admin::History;
 
 use super::directory::name_of;
-use super::quorum::report_of;
+use super::reports::report_of;
 use super::{Quorum, seconds_since};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::Observed;

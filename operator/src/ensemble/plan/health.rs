@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::LaggingVoter;
 
 use super::directory::{Directory, name_of};
-use super::quorum::{follows, report_of};
+use super::reports::{follows, report_of};
 use super::{Quorum, STABILIZATION_S, START_GRACE_S, Wait, check_voter_stable, seconds_since};
 use crate::ensemble::observe::{Observed, SurveyedState};
 use crate::ensemble::validate::ValidatedEnsemble;

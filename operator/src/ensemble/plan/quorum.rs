@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_admin::Role;
-
 use super::lag::Replication;
-use super::{joining, sides};
+use super::reports::{all_reports, external_version, follows, is_unsigned, report_of};
+use super::{identity, joining, sides};
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
-use crate::ensemble::observe::{Observed, SurveyedState};
+use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::{ConfigVersion, Learner, MemberReport};
+use crate::members::{Learner, MemberReport};
 
 /// The state of the ensemble's quorum, according to the servers' reports. Its sets are derived from one another, so only
 /// the constructors set its fields.
@@ -66,7 +65,7 @@ impl Quorum {
     ) -> Self {
         Self {
             leader,
-            synced_voters: in_sync(&following, &replication, None),
+            synced_voters: in_sync(&following, &replication, |_| true),
             following,
             replication,
             old_voters,
@@ -108,9 +107,17 @@ impl Quorum {
         let highest = needs.filter(|id| ensemble.manages(*id)).max();
         let replicas_needed = highest.map_or(1, |id| ensemble.replicas_up_to(id));
         let (leader, following) = led.map(|led| (led.leader, led.following)).unzip();
-        let following: BTreeSet<u8> = following.unwrap_or_default();
+        let mut following: BTreeSet<u8> = following.unwrap_or_default();
         let of_leader = leader.and_then(|id| report_of(observed, id));
         let signed = of_leader.filter(|report| !is_unsigned(observed, report.server_id));
+        let is_confirmed = |id| {
+            signed.is_none_or(|leader| identity::is_confirmed_by(leader, (ensemble, observed), id))
+        };
+        following.retain(|id| {
+            let reports = report_of(observed, *id).zip(of_leader);
+            is_confirmed(*id)
+                || reports.is_none_or(|(report, leader)| follows(observed, report, leader))
+        });
         let replication = of_leader.map_or_else(Replication::default, |of_leader| {
             let learners = all_reports(observed).filter(|r| follows(observed, r, of_leader));
             let logged = learners.map(|report| (report.server_id, report.zxid_logged));
@@ -123,7 +130,7 @@ impl Quorum {
         });
         Self {
             leader,
-            synced_voters: in_sync(&following, &replication, signed),
+            synced_voters: in_sync(&following, &replication, is_confirmed),
             following,
             replication,
             answered,
@@ -140,12 +147,13 @@ impl Quorum {
     }
 
     /// The voters that take part in the leader's quorum, by their own report or by the leader's, including the leader.
+    /// A voter that does not answer may be the process that the leader lists, but one that contradicts the leader is not.
     pub(crate) fn following(&self) -> &BTreeSet<u8> {
         &self.following
     }
 
-    /// The voters that are *in sync*: they follow, the leader confirms that, and they do not lag. Only these count when
-    /// another voter is to be stopped.
+    /// The voters that are *in sync*: they follow, the leader confirms their own process, and they do not lag. Only these count
+    /// when another voter is to be stopped.
     pub(crate) fn synced_voters(&self) -> &BTreeSet<u8> {
         &self.synced_voters
     }
@@ -224,74 +232,19 @@ impl Quorum {
     }
 }
 
-/// Returns the voters among `following` that do not lag, and that the `leader` confirms if it lists its learners.
+/// Returns the voters among `following` that do not lag, and that the leader confirms.
 fn in_sync(
     following: &BTreeSet<u8>,
     replication: &Replication,
-    leader: Option<&MemberReport>,
+    is_confirmed: impl Fn(u8) -> bool,
 ) -> BTreeSet<u8> {
-    let is_in_sync = |id: &u8| {
-        leader.is_none_or(|leader| leader.confirms(*id)) && !replication.lagging.contains_key(id)
-    };
+    let is_in_sync = |id: &u8| is_confirmed(*id) && !replication.lagging.contains_key(id);
     following.iter().copied().filter(is_in_sync).collect()
 }
 
 fn count_answers(observed: &Observed, members: &Membership) -> usize {
     let voters = members.voters.iter();
     voters.filter_map(|id| report_of(observed, *id)).count()
-}
-
-/// Returns the report of server `id`, which is in the voters' StatefulSet or outside this site.
-pub(super) fn report_of(observed: &Observed, id: u8) -> Option<&MemberReport> {
-    match observed.voters.get(&id) {
-        Some(pod) => pod.report.as_ref(),
-        None => observed.site.remote.get(&id)?.report.as_ref(),
-    }
-}
-
-/// Iterates over the reports of the servers outside this site, and then over those of the voters' StatefulSet.
-pub(super) fn all_reports(observed: &Observed) -> impl Iterator<Item = &MemberReport> {
-    let remote = observed.site.remote.values().map(|server| &server.report);
-    let own = observed.voters.values().map(|pod| &pod.report);
-    remote.chain(own).flatten()
-}
-
-/// Whether server `id` answered four-letter words only, as Apache ZooKeeper does.
-pub(super) fn is_unsigned(observed: &Observed, id: u8) -> bool {
-    let server = observed.site.remote.get(&id);
-    server.is_some_and(|server| matches!(server.state, SurveyedState::External { .. }))
-}
-
-/// Returns the config version in the answer of server `id` to `conf`.
-pub(super) fn external_version(observed: &Observed, id: u8) -> Option<ConfigVersion> {
-    match observed.site.remote.get(&id)?.state {
-        SurveyedState::External { config_version } => config_version,
-        SurveyedState::Site { .. } | SurveyedState::Silent(_) => None,
-    }
-}
-
-/// Whether the server with `report` serves clients as `leader` or under it.
-///
-/// An Apache server does not name its leader. A Quorate leader lists its followers; otherwise only the epoch can rule
-/// a server out. A follower's zxid stays in the previous epoch until the first write.
-pub(super) fn follows(observed: &Observed, report: &MemberReport, leader: &MemberReport) -> bool {
-    let id = report.server_id;
-    let is_under = || match is_unsigned(observed, id) {
-        false => report.leader == Some(leader.server_id),
-        true if is_unsigned(observed, leader.server_id) || report.role == Role::Observer => {
-            !report.leads() && report.epoch <= leader.epoch
-        }
-        true => leader.confirms(id),
-    };
-    report.serving && (id == leader.server_id || is_under())
-}
-
-/// Returns the leader that a serving voter reports, even if the operator cannot reach that leader.
-pub(super) fn reported_leader(observed: &Observed) -> Option<u8> {
-    let reports = observed.voters.values().filter_map(|v| v.report.as_ref());
-    reports
-        .filter(|report| report.serving)
-        .find_map(|report| report.leader)
 }
 
 /// Returns the leader's report about its learner `id`.

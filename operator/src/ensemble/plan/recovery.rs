@@ -17,7 +17,7 @@ use quorate_crd::recovery_request::{ParseRequestError, Request, abandoned_at};
 use super::custody::refuses_leader;
 use super::data_loss::VotersByData;
 use super::directory::{Directory, name_of};
-use super::quorum::{all_reports, report_of};
+use super::reports::{all_reports, report_of};
 use super::wording::join_truncated;
 use super::{Quorum, RestartReason, Step, Wait, sides};
 use crate::ensemble::membership::Membership;

@@ -17,7 +17,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::custody::check_no_conflict;
 use super::health::{check_voters_stable, not_catching_up};
-use super::quorum::reported_leader;
+use super::reports::reported_leader;
 use super::wait::split;
 use super::{
     ObserverRollout, PROGRESS_DEADLINE_S, Quorum, RestartReason, START_GRACE_S, Step, Wait,

@@ -4,6 +4,7 @@
 //! two sides to its own servers, which check the lineage and the tombstones, and adopt only a fork that serves. It follows
 //! another side only once one of them has done so.
 
+use super::identity;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, MemberReport};
@@ -39,14 +40,16 @@ pub(super) fn credible_reports<'a>(
     observed: &'a Observed,
 ) -> Vec<&'a MemberReport> {
     let recorded = ensemble.recorded_membership.iter();
-    let own = own_reports(observed).filter(|report| !report.has_yielded());
+    let is_foreign = identity::is_foreign(ensemble, observed);
+    let related = || own_reports(observed).filter(|report| !is_foreign(report));
+    let own = related().filter(|report| !report.has_yielded());
     let epochs = own.map(MemberReport::highest_epoch);
     let own_epoch = epochs.chain(recorded.map(|m| m.version.epoch())).max();
     let has_yielded = has_yielded(ensemble, observed);
     let remote = remote_reports(observed).filter(|report| {
         !has_yielded && report.config.version.epoch() < own_epoch.unwrap_or(0) + EPOCHS_APART
     });
-    let reports = remote.chain(own_reports(observed));
+    let reports = remote.chain(related());
     reports
         .filter(|report| !report.refuses_leader() && !report.has_yielded())
         .collect()

@@ -221,7 +221,10 @@ impl Harness {
         let planned = run.tap.planned();
         match result {
             None => site.reconcile = Some(run),
-            Some(Ok(())) => site.world.with(|cluster, zab| cluster.check_backup(zab)),
+            Some(Ok(())) => site.world.with(|cluster, zab| {
+                cluster.check_backup(zab);
+                cluster.check_strangers(zab);
+            }),
             Some(Err(error)) => {
                 self.record(format!("the reconcile fails: {error}"));
                 return None;

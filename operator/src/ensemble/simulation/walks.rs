@@ -2,6 +2,7 @@
 //! replaced. Machines fail (`faults`), the spec changes (`edits`), and an administrator is careless (`mistakes`,
 //! `restores`). Each walk uses a random subset of these actions, so that rare combinations become frequent in some walks.
 //! The walks of `tenants` and `tenant_lives` add `ZkTenant` objects, and those of `advice` follow the messages of `Degraded`.
+//! Those of `strangers` add a neighbouring ensemble, and a server with a copied id.
 //!
 //! The model checks safety all the time: see `model/invariants.rs` and `model/zab/invariants.rs`. In addition:
 //!
@@ -16,6 +17,7 @@ mod lag;
 mod mistakes;
 mod repairs;
 mod restores;
+mod strangers;
 mod tenant_lives;
 mod tenants;
 mod tests;

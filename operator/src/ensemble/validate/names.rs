@@ -1,5 +1,7 @@
 //! The names of the objects of an ensemble, and the DNS names of its pods.
 
+use crate::ensemble::membership::Membership;
+use crate::members::MemberReport;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use quorate_crd::Listener;
 
@@ -47,6 +49,24 @@ impl ValidatedEnsemble {
             Some(template) => self.expand_placeholders(template, pod),
             None => self.cluster_host_of(pod),
         }
+    }
+
+    /// Whether a formed ensemble knows none of the hosts in the config of `report`, neither from its recorded membership nor as
+    /// the server's own.
+    pub fn has_unknown_members(&self, report: &MemberReport) -> bool {
+        let recorded = self
+            .recorded_membership
+            .iter()
+            .flat_map(Membership::server_lines);
+        let known: Vec<&str> = recorded.map(|line| line.host()).collect();
+        let (config, own) = (
+            Membership::from(&report.config),
+            self.host_of(&self.pod_of(report.server_id)),
+        );
+        let is_known = |host: &str| host == own || known.contains(&host);
+        !known.is_empty()
+            && !config.lines.is_empty()
+            && !config.server_lines().any(|line| is_known(line.host()))
     }
 
     /// The fully qualified DNS name of `pod` under the headless Service.
@@ -179,6 +199,13 @@ impl ValidatedEnsemble {
             .chain([self.peers_name(), self.client_name()])
             .chain(self.address_names())
             .collect()
+    }
+
+    /// The command that deletes the claims of `pod` as soon as the pod is gone.
+    pub fn claim_deletion_command(&self, pod: &str) -> String {
+        let claims = self.volume_specs().map(|spec| spec.claim_of(pod));
+        let (claims, namespace) = (Vec::from_iter(claims).join(" "), &self.namespace);
+        format!("kubectl delete pvc {claims} -n {namespace} --wait=false")
     }
 
     /// Name of the PersistentVolumeClaim of a voter's data volume.

@@ -8,6 +8,7 @@ use quorate_admin::site::{
 use quorate_admin::status::{BlockerPage, ConfigPage, LearnerPage, MigrationPage, StatusPage};
 use quorate_admin::{History, Role, Zxid};
 
+use super::strangers::lineage_page;
 use super::{BACKUP_EPOCH, Entry, Kind, OLD_BASE, Zab, now_s};
 use crate::ensemble::membership::ServerLine;
 use crate::ensemble::model::settings::membership;
@@ -40,59 +41,66 @@ impl Zab {
         let leads = server.leader == Some(id);
         let learner = |key| LearnerPage {
             server_id: self.vote_of(key).unwrap_or(key),
+            instance_hash: (self.servers[&key].process)
+                .filter(|_| self.servers[&key].kind == Kind::Quorate)
+                .and_then(|process| self.instance_hash(id, process.instance)),
             voter: self.is_voter_in(&disk.config, key),
             synced: true,
             lag_txns: lag_txns(key),
             lag_ms: lag_ms(key),
             ..LearnerPage::default()
         };
-        Some(StatusPage {
-            server_id: id,
-            instance_id: process.instance.to_string(),
-            ensemble_id: disk.ensemble_id.clone(),
-            restored: disk.has_backup.then_some(Zxid::from_u64(BACKUP_ZXID)),
-            migration: server.is_migrating().then(|| MigrationPage {
+        Some(
+            self.with_strangers(StatusPage {
                 server_id: id,
-                votes: disk.has_moved_vote,
-                released: process.released,
-                problem: server
-                    .leader
-                    .is_none()
-                    .then(|| "it is not in sync with a leader".to_owned()),
+                instance_id: process.instance.to_string(),
+                instance_hash: self.instance_hash(id, process.instance),
+                ensemble_id: disk.ensemble_id.clone(),
+                lineage: disk.lineage.map(lineage_page),
+                restored: disk.has_backup.then_some(Zxid::from_u64(BACKUP_ZXID)),
+                migration: server.is_migrating().then(|| MigrationPage {
+                    server_id: id,
+                    votes: disk.has_moved_vote,
+                    released: process.released,
+                    problem: server
+                        .leader
+                        .is_none()
+                        .then(|| "it is not in sync with a leader".to_owned()),
+                }),
+                role,
+                blocker: server.blocker().map(|reason| BlockerPage {
+                    reason: reason.to_owned(),
+                    ..BlockerPage::default()
+                }),
+                serving: server.leader.is_some(),
+                history: if disk.is_whole {
+                    History::Whole
+                } else {
+                    History::Lost
+                },
+                leader: server.leader.map(|key| key % OLD_BASE),
+                epoch: disk.epoch,
+                zxid_logged: Zxid::from_u64(self.received_zxid(id)),
+                zxid_committed: Zxid::from_u64(self.received_zxid(id)),
+                disk_lag_txns: if leads { lag_txns(id) } else { 0 },
+                disk_lag_ms: if leads { lag_ms(id) } else { 0 },
+                config: ConfigPage {
+                    version: disk.config.version.to_string(),
+                    voters: disk.config.voters.iter().copied().collect(),
+                    members: disk.config.lines.clone(),
+                    proposed: disk.proposed.is_some(),
+                    proposed_voters: disk
+                        .proposed
+                        .iter()
+                        .flat_map(|config| config.voters.clone())
+                        .collect(),
+                    ..ConfigPage::default()
+                },
+                learners: learners.map(learner).collect(),
+                uptime_ms: (now_s() - process.started_s).unsigned_abs() * 1000,
+                ..StatusPage::default()
             }),
-            role,
-            blocker: server.blocker().map(|reason| BlockerPage {
-                reason: reason.to_owned(),
-                ..BlockerPage::default()
-            }),
-            serving: server.leader.is_some(),
-            history: if disk.is_whole {
-                History::Whole
-            } else {
-                History::Lost
-            },
-            leader: server.leader.map(|key| key % OLD_BASE),
-            epoch: disk.epoch,
-            zxid_logged: Zxid::from_u64(self.received_zxid(id)),
-            zxid_committed: Zxid::from_u64(self.received_zxid(id)),
-            disk_lag_txns: if leads { lag_txns(id) } else { 0 },
-            disk_lag_ms: if leads { lag_ms(id) } else { 0 },
-            config: ConfigPage {
-                version: disk.config.version.to_string(),
-                voters: disk.config.voters.iter().copied().collect(),
-                members: disk.config.lines.clone(),
-                proposed: disk.proposed.is_some(),
-                proposed_voters: disk
-                    .proposed
-                    .iter()
-                    .flat_map(|config| config.voters.clone())
-                    .collect(),
-                ..ConfigPage::default()
-            },
-            learners: learners.map(learner).collect(),
-            uptime_ms: (now_s() - process.started_s).unsigned_abs() * 1000,
-            ..StatusPage::default()
-        })
+        )
     }
 
     fn answer(&self, from: u8, to: u8, host: &str) -> Answer {

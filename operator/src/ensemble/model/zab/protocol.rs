@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_admin::status::BlockerPage;
 
-use super::{Entry, Queued, Zab, now_s};
+use super::{Entry, Kind, Queued, Zab, now_s};
 use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
 
@@ -12,6 +12,7 @@ impl Zab {
     /// Lets each running server act with the probability `percent`: learn a newer config, stand for election, or follow
     /// a leader.
     pub(crate) fn step(&mut self, percent: u64) {
+        self.admit_copy();
         let ids: Vec<u8> = self
             .servers
             .keys()
@@ -20,7 +21,7 @@ impl Zab {
             .collect();
         let first = usize::try_from(self.dice.below(64)).unwrap();
         for id in ids.iter().copied().cycle().skip(first).take(ids.len()) {
-            if !self.dice.percent(percent) {
+            if !self.dice.percent(percent) || self.is_diverted(id) {
                 continue;
             }
             if self.servers[&id].launch.compares_configs {
@@ -91,6 +92,9 @@ impl Zab {
             server.disk.config = of_leader.config;
         }
         let disk = &mut server.disk;
+        if server.kind == Kind::Quorate {
+            disk.lineage = of_leader.lineage.or(disk.lineage);
+        }
         (disk.log, disk.epoch, disk.registry) =
             (of_leader.log, of_leader.epoch, of_leader.registry);
         (disk.is_whole, disk.has_backup, disk.proposed) = (true, false, None);
@@ -126,6 +130,11 @@ impl Zab {
     /// Starts a new epoch: copies the log of `leader` to `followers`, which commits all its transactions.
     pub(super) fn begin_epoch(&mut self, leader: u8, followers: &BTreeSet<u8>) {
         self.server(leader).catch_up();
+        if self.servers[&leader].kind == Kind::Quorate {
+            self.serial += 1;
+            let new = self.serial;
+            self.server(leader).disk.lineage.get_or_insert(new);
+        }
         let disk = &mut self.server(leader).disk;
         if let Some(proposed) = disk.proposed.take() {
             disk.config = proposed;

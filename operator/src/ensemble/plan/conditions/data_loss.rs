@@ -12,7 +12,7 @@ use crate::ensemble::condition::Finding;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::custody::refusing;
 use crate::ensemble::plan::data_loss::{detect, server_names};
-use crate::ensemble::plan::quorum::report_of;
+use crate::ensemble::plan::reports::report_of;
 use crate::ensemble::validate::{SERVER_CONTAINER, ValidatedEnsemble};
 
 /// Returns the command that accepts a loss of data in `pod`. The image has no shell, and its binary is not in `PATH`.

@@ -155,14 +155,8 @@ impl ConditionInputs<'_> {
         format!(
             "{message}. To move one, wait until another {noun} has room and DisruptionSafe is True. If its \
              volume belongs to the {noun}, run {}. Then run kubectl delete pod {pod} -n {namespace}",
-            self.claim_deletion_command(&pod)
+            self.ensemble.claim_deletion_command(&pod)
         )
-    }
-
-    pub(super) fn claim_deletion_command(&self, pod: &str) -> String {
-        let claims = self.ensemble.volume_specs().map(|spec| spec.claim_of(pod));
-        let (claims, namespace) = (Vec::from_iter(claims).join(" "), &self.ensemble.namespace);
-        format!("kubectl delete pvc {claims} -n {namespace} --wait=false")
     }
 }
 

@@ -8,7 +8,7 @@ use quorate_crd::{MemberState, Reason, Spread};
 
 use super::{ConditionInputs, join_truncated};
 use crate::ensemble::condition::Finding;
-use crate::ensemble::observe::{Fault, ServerPod};
+use crate::ensemble::observe::{Fault, SERVES_OTHER_ENSEMBLE, ServerPod};
 use crate::ensemble::plan::{
     SCHEDULING_GRACE_S, STABILIZATION_S, START_GRACE_S, classes, member_state, seconds_since,
     startup,
@@ -32,6 +32,7 @@ fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> 
     let what = match member_state(server) {
         MemberState::Serving => "serves clients, but its pod is not ready",
         _ if server.is_some_and(|server| server.terminating) => "is stopping",
+        _ if server.is_some_and(|server| server.serves_other_ensemble) => SERVES_OTHER_ENSEMBLE,
         MemberState::Missing => "has no pod",
         MemberState::Pending => "is not running yet",
         MemberState::Crashing => "crashes",
@@ -224,7 +225,7 @@ impl ConditionInputs<'_> {
         }
         let remedy =
             "its volume ties it to a node or zone that is unavailable or full; make room there";
-        let command = self.claim_deletion_command(&server.pod);
+        let command = self.ensemble.claim_deletion_command(&server.pod);
         if !self.ensemble.formation.complete {
             return format!(
                 "{remedy}, or, if the volume has never had data, correct voters.storage.storageClassName and then run {command}"

@@ -63,6 +63,8 @@ impl ConditionInputs<'_> {
         otherwise: Reason,
     ) -> Finding {
         let names = self.names_of(ids);
+        let cause = ids.iter().find_map(|id| self.identity_fault(*id));
+        let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
         match ids.iter().all(|id| self.quorum.lags(*id)) {
             true => Finding::new(
                 Reason::VoterLagging,
@@ -70,7 +72,7 @@ impl ConditionInputs<'_> {
             ),
             false => Finding::new(
                 otherwise,
-                format!("{risk} until {names} follows the leader again"),
+                format!("{risk} until {names} follows the leader again{cause}"),
             ),
         }
     }

@@ -56,10 +56,11 @@ impl ConditionInputs<'_> {
         Finding::new(Reason::VotersMissing, message)
     }
 
-    /// Counts the voters whose pods are ready, and which therefore receive connections from the Services.
+    /// Counts the voters whose pods are ready, and which therefore take the Services' connections for this ensemble.
     fn ready_count(&self) -> usize {
         self.members()
-            .filter(|(_, voter)| voter.is_some_and(|v| v.ready_since.is_some() && !v.terminating))
+            .filter_map(|(_, voter)| voter)
+            .filter(|v| v.ready_since.is_some() && !v.terminating && !v.serves_other_ensemble)
             .count()
     }
 

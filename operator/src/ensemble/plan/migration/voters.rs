@@ -9,7 +9,7 @@ use quorate_preflight::Blocker;
 use super::{NextStep, tls};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::lag::Replication;
-use crate::ensemble::plan::quorum::{report_of, reported_leader};
+use crate::ensemble::plan::reports::{report_of, reported_leader};
 use crate::ensemble::plan::{Quorum, Step, TargetServer, Wait, startup};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;

@@ -5,7 +5,7 @@ use quorate_crd::Reason;
 
 use super::SiteView;
 use crate::ensemble::condition::Finding;
-use crate::ensemble::plan::quorum::report_of;
+use crate::ensemble::plan::reports::report_of;
 use crate::ensemble::plan::sides;
 use crate::ensemble::plan::wording::join_truncated;
 use crate::members::printable;

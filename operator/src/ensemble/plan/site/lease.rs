@@ -17,7 +17,8 @@ use super::SiteView;
 use crate::ensemble::observe::ServerPod;
 use crate::ensemble::plan::health::follows_leader;
 use crate::ensemble::plan::peer_tls::completed_phases;
-use crate::ensemble::plan::quorum::{all_reports, is_unsigned, learner_of, report_of};
+use crate::ensemble::plan::quorum::learner_of;
+use crate::ensemble::plan::reports::{all_reports, is_unsigned, report_of};
 use crate::ensemble::plan::vote_policy::wants_votes;
 use crate::ensemble::plan::{
     RestartReason, START_GRACE_S, Step, TargetServer, Wait, seconds_since, serves,

@@ -7,7 +7,7 @@ use quorate_crd::{EXTERNAL_SITE, SiteServer, SiteServerState, SiteStatus, SiteSu
 use super::SiteView;
 use crate::ensemble::observe::SurveyedState;
 use crate::ensemble::plan::health::follows_leader;
-use crate::ensemble::plan::quorum::report_of;
+use crate::ensemble::plan::reports::report_of;
 use crate::ensemble::plan::vote_policy::is_fenced;
 use crate::members::printable;
 

@@ -10,7 +10,7 @@ use crate::ensemble::condition::Finding;
 use crate::ensemble::membership::ServerLine;
 use crate::ensemble::observe::site::misaddressed_voters;
 use crate::ensemble::plan::health::{check_member_stable, follows_leader};
-use crate::ensemble::plan::quorum::{external_version, is_unsigned, report_of};
+use crate::ensemble::plan::reports::{external_version, is_unsigned, report_of};
 use crate::ensemble::plan::scale::ScalePlan;
 use crate::ensemble::plan::vote_policy::{check_floor, is_fenced};
 use crate::ensemble::plan::wording::join_truncated;
