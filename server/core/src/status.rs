@@ -4,6 +4,8 @@ mod blocker;
 mod event;
 mod transfer_refusal;
 
+use std::net::IpAddr;
+
 use zk_wire::client::keeper::FeatureFlags;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
@@ -61,6 +63,8 @@ pub struct LearnerStatus {
     pub sid: Sid,
     /// The [`instance_hash`] of the learner's process; `None` for an Apache server, and on an observer master.
     pub instance_hash: Option<u64>,
+    /// The address from which the learner has connected; `None` on an observer master.
+    pub address: Option<IpAddr>,
     /// Whether the learner's acknowledgements count towards a quorum.
     pub voter: bool,
     /// Whether the learner connected as an observer. Otherwise it is a follower, possibly without a vote.

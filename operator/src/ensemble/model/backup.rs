@@ -110,8 +110,8 @@ impl Cluster {
     /// Returns the status report of the backup agent in the pod of server `id`; `None` if the server is not running.
     pub(super) fn backup_report(&mut self, zab: &mut Zab, id: u8) -> Option<BackupPage> {
         self.run_backup(zab);
-        // The agent of the previous release copies the neighbour, and reports no problem.
-        if zab.serves_neighbour(id) {
+        // The agent of the previous release copies the neighbour, and reports no problem while its server answers.
+        if zab.serves_neighbour(id) && self.report(zab, id).is_some() {
             return Some(BackupPage {
                 archived_at: Some(clock()),
                 ..BackupPage::default()

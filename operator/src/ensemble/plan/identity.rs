@@ -136,3 +136,72 @@ pub(super) fn stranger_in_place_of(observed: &Observed, id: u8, now: Timestamp) 
         format!("another process{address} follows the leader as server {id} in place of {name}")
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_admin::status::LineagePage;
+
+    use super::*;
+    use crate::ensemble::plan::Quorum;
+    use crate::fixtures::{healthy, now, valid};
+
+    /// Returns three voters led by `leader`, in whose view the process of voter 3 is not the one in its pod.
+    fn with_other_process(leader: u8, unready_s: i64) -> Observed {
+        let mut observed = healthy(&valid(3), leader).unready(3, unready_s);
+        for learner in &mut report(&mut observed, leader).learners {
+            learner.instance_hash = Some("other".to_owned());
+        }
+        let own = report(&mut observed, 3);
+        (own.role, own.serving, own.leader) = (Role::Looking, false, None);
+        own.instance_hash = Some("own".to_owned());
+        observed
+    }
+
+    fn report(observed: &mut Observed, id: u8) -> &mut MemberReport {
+        observed.voter_mut(id).report.as_mut().unwrap()
+    }
+
+    #[test]
+    fn previous_process_of_a_restarted_pod_is_not_counted_and_is_no_stranger() {
+        for (leader, words) in [
+            (1, "follows the leader as server 3"),
+            (3, "leads as server 3"),
+        ] {
+            let restarted = with_other_process(leader, 5);
+            assert!(
+                Quorum::read(&valid(3), &restarted)
+                    .out_of_sync()
+                    .contains(&3)
+            );
+            assert_eq!(stranger_in_place_of(&restarted, 3, now()), None);
+            let lasting = with_other_process(leader, START_GRACE_S + 1);
+            assert!(
+                stranger_in_place_of(&lasting, 3, now())
+                    .unwrap()
+                    .contains(words)
+            );
+        }
+    }
+
+    #[test]
+    fn pod_is_blamed_for_another_lineage_only_if_the_answer_has_its_ensemble_id() {
+        for is_own_answer in [true, false] {
+            let mut observed = healthy(&valid(3), 1);
+            for (id, lineage) in [(1, "a"), (2, "a"), (3, "b")] {
+                report(&mut observed, id).lineage = Some(LineagePage {
+                    id: lineage.to_owned(),
+                    is_final: true,
+                });
+            }
+            report(&mut observed, 3)
+                .ensemble_id
+                .take_if(|_| !is_own_answer);
+            discard_foreign_reports(&valid(3), &mut observed);
+            let pod = &observed.voters[&3];
+            assert_eq!(
+                (&pod.report, pod.serves_other_ensemble),
+                (&None, is_own_answer)
+            );
+        }
+    }
+}

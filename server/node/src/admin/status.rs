@@ -71,7 +71,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
     let learner = |l: &zk_core::status::LearnerStatus| LearnerPage {
         server_id: l.sid.0,
         instance_hash: l.instance_hash.map(hex),
-        address: None,
+        address: l.address,
         voter: l.voter,
         synced: l.synced,
         lag: l.lag,

@@ -194,12 +194,13 @@ fn server_without_a_client_port_is_not_ready_until_a_reconfiguration_gives_it_on
 }
 
 #[test]
-fn leader_lists_each_learner_with_the_instance_hash_of_its_own_status() {
+fn leader_lists_each_learner_with_its_address_and_the_instance_hash_of_its_own_status() {
     let machines = Machines::new();
     let servers = machines.start(2);
     let leader = leader_of(&servers);
     let [of_leader, own] = [leader, 1 - leader].map(|index| servers[index].status().unwrap());
     let learner = &of_leader["learners"][0];
     assert_eq!(learner["instanceHash"], own["instanceHash"]);
+    assert_eq!(learner["address"], "127.0.0.1");
     assert_ne!(learner["instanceHash"], of_leader["instanceHash"]);
 }

@@ -48,6 +48,7 @@ impl Leading {
             Some(LearnerStatus {
                 sid,
                 instance_hash: link.instance.map(instance_hash),
+                address: link.connection.address,
                 voter: !link.observer && local.ensemble.is_voter(sid),
                 observer: link.observer,
                 synced: link.is_responsive(),

@@ -167,6 +167,7 @@ impl Learner {
             Some(LearnerStatus {
                 sid: observer.sid?,
                 instance_hash: None,
+                address: None,
                 voter: false,
                 observer: true,
                 synced: observer.state == ObserverLinkState::Serving,

@@ -248,6 +248,7 @@ mod tests {
         LearnerStatus {
             sid: Sid(sid),
             instance_hash: None,
+            address: None,
             voter,
             observer: !voter,
             synced,
