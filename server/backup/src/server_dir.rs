@@ -193,6 +193,12 @@ impl ServerDir {
         }
     }
 
+    /// Forgets what earlier reads have proven, because another history may have replaced the files.
+    pub(crate) fn forget_proofs(&mut self) {
+        (self.anchor, self.proven_epoch_end) = (None, None);
+        self.positions.clear();
+    }
+
     pub(crate) fn snapshot_dir(&self) -> Result<PathBuf, BackupError> {
         Ok(version_dir(&self.data)?)
     }

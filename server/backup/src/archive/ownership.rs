@@ -37,6 +37,9 @@ impl Archive {
     pub(super) async fn prepare_pass(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.now = seen.asked_at;
         self.writer.place.ensemble.clone_from(&seen.ensemble_id);
+        if seen.lineage != self.writer.lineage {
+            self.dir.forget_proofs();
+        }
         let was_settled = std::mem::take(&mut self.is_journal_current);
         if !self.journal.is_intact().await? || !was_settled && self.journal.has_grown().await? {
             self.reload().await?;
