@@ -30,8 +30,11 @@ impl Cluster {
             .pods
             .iter()
             .filter(|(_, pod)| zab.serves_neighbour(pod.server_id));
-        for (name, _) in misled {
+        for (name, pod) in misled {
+            // An agent uploads nothing while its server does not answer.
+            let is_copied = self.report(zab, pod.server_id).is_some();
             let kind = match *name == self.backup_pod().0 {
+                true if !is_copied => continue,
                 true => "BackupHealthy",
                 false => "Ready",
             };
