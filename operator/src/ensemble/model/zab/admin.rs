@@ -36,20 +36,8 @@ impl Zab {
             Some(_) => Role::Follower,
         };
         let learners = self.followers(id).into_iter().filter(|other| *other != id);
-        let lag_txns = |key| u64::try_from(self.servers[&key].queue.len()).unwrap();
-        let lag_ms = |key| self.servers[&key].lag_s().unsigned_abs() * 1000;
-        let leads = server.leader == Some(id);
-        let learner = |key| LearnerPage {
-            server_id: self.vote_of(key).unwrap_or(key),
-            instance_hash: (self.servers[&key].process)
-                .filter(|_| self.servers[&key].kind == Kind::Quorate)
-                .and_then(|process| self.instance_hash(id, process.instance)),
-            voter: self.is_voter_in(&disk.config, key),
-            synced: true,
-            lag_txns: lag_txns(key),
-            lag_ms: lag_ms(key),
-            ..LearnerPage::default()
-        };
+        let own = (server.leader == Some(id)).then(|| self.learner(id, id));
+        let own = own.unwrap_or_default();
         Some(
             self.with_strangers(StatusPage {
                 server_id: id,
@@ -82,8 +70,8 @@ impl Zab {
                 epoch: disk.epoch,
                 zxid_logged: Zxid::from_u64(self.received_zxid(id)),
                 zxid_committed: Zxid::from_u64(self.received_zxid(id)),
-                disk_lag_txns: if leads { lag_txns(id) } else { 0 },
-                disk_lag_ms: if leads { lag_ms(id) } else { 0 },
+                disk_lag_txns: own.lag_txns,
+                disk_lag_ms: own.lag_ms,
                 config: ConfigPage {
                     version: disk.config.version.to_string(),
                     voters: disk.config.voters.iter().copied().collect(),
@@ -96,11 +84,26 @@ impl Zab {
                         .collect(),
                     ..ConfigPage::default()
                 },
-                learners: learners.map(learner).collect(),
+                learners: learners.map(|key| self.learner(id, key)).collect(),
                 uptime_ms: (now_s() - process.started_s).unsigned_abs() * 1000,
                 ..StatusPage::default()
             }),
         )
+    }
+
+    /// Returns the state of the server at `key`, as its `leader` reports it.
+    fn learner(&self, leader: u8, key: u8) -> LearnerPage<u8> {
+        let server = &self.servers[&key];
+        let process = server.process.filter(|_| server.kind == Kind::Quorate);
+        LearnerPage {
+            server_id: self.vote_of(key).unwrap_or(key),
+            instance_hash: process.and_then(|process| self.instance_hash(leader, process.instance)),
+            voter: self.is_voter_in(&self.servers[&leader].disk.config, key),
+            synced: true,
+            lag_txns: u64::try_from(server.queue.len()).unwrap(),
+            lag_ms: server.lag_s().unsigned_abs() * 1000,
+            ..LearnerPage::default()
+        }
     }
 
     fn answer(&self, from: u8, to: u8, host: &str) -> Answer {
