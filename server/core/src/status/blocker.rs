@@ -67,34 +67,40 @@ pub(super) fn servers(sids: &[Sid]) -> String {
     names.join(" and ")
 }
 
+fn write_missing_witness(
+    f: &mut fmt::Formatter<'_>,
+    incomplete: &[Sid],
+    absent: &[Sid],
+) -> fmt::Result {
+    let in_order = match incomplete.len() {
+        1 => "",
+        _ => ", in this order and only until there is a leader",
+    };
+    let incomplete = servers(incomplete);
+    write!(
+        f,
+        "no leader can be elected safely: the data of {incomplete} is lost or damaged, "
+    )?;
+    match servers(absent).as_str() {
+        "" => write!(
+            f,
+            "and the other voters may lack acknowledged writes. Bring the files back"
+        )?,
+        absent => write!(
+            f,
+            "and acknowledged writes may exist only on {absent}. Start {absent}"
+        )?,
+    }
+    write!(
+        f,
+        ". To continue without those writes, run `{ACCEPT_LOSS}` on {incomplete}{in_order}"
+    )
+}
+
 impl fmt::Display for Blocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::MissingWitness { incomplete, absent } => {
-                let in_order = match incomplete.len() {
-                    1 => "",
-                    _ => ", in this order and only until there is a leader",
-                };
-                let incomplete = servers(incomplete);
-                write!(
-                    f,
-                    "no leader can be elected safely: the data of {incomplete} is lost or damaged, "
-                )?;
-                match servers(absent).as_str() {
-                    "" => write!(
-                        f,
-                        "and the other voters may lack acknowledged writes. Bring the files back"
-                    )?,
-                    absent => write!(
-                        f,
-                        "and acknowledged writes may exist only on {absent}. Start {absent}"
-                    )?,
-                }
-                write!(
-                    f,
-                    ". To continue without those writes, run `{ACCEPT_LOSS}` on {incomplete}{in_order}"
-                )
-            }
+            Self::MissingWitness { incomplete, absent } => write_missing_witness(f, incomplete, absent),
             Self::FirstStart { absent } => write!(
                 f,
                 "no leader can be elected safely: the running servers are empty, and {0} may have the ensemble's data. \

@@ -439,14 +439,7 @@ impl Leading {
                 Packet::PingReply { .. },
             ) if reports_progress => Ok(()),
             // The reply to `Packet::Unlisted`. The learner may have been listed meanwhile.
-            (
-                LinkState::AwaitListing
-                | LinkState::AwaitOlderLink(_)
-                | LinkState::AwaitEpoch
-                | LinkState::ExpectAckEpoch
-                | LinkState::Rejected,
-                Packet::PingReply { .. },
-            ) => Ok(()),
+            (_, Packet::PingReply { .. }) if state.precedes_ack_epoch() => Ok(()),
             (LinkState::Serving, packet) => return self.serve_packet(id, packet, local, now, out),
             (state, packet) => Err(format!("{packet:?} while {state:?}")),
         };

@@ -11,6 +11,7 @@ use foldhash::HashMap;
 use quorate_observability::protocol_log;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
+use zk_core::db::Database;
 use zk_core::socket::SocketEvent;
 use zk_core::status::Phase;
 use zk_core::{
@@ -174,13 +175,7 @@ impl Router {
                 self.send_packet(link, &packet);
                 self.recorder.flow.finish_relay(relay);
             }
-            Output::SnapshotToLink { link, state } => {
-                self.send_packet(link, &Packet::Snap(state.last_applied()));
-                if let (Some(outbox), Some(peers)) = (self.links.outboxes.get(&link), &self.peers) {
-                    let activity = ProgressReporter::new(link, peers.learner.to_core.clone());
-                    outbox.push_stream(snapshot::pieces(&state, activity));
-                }
-            }
+            Output::SnapshotToLink { link, state } => self.send_snapshot(link, &state),
             Output::CloseLink { link, reason } => self.links.close(link, reason),
             Output::ToClient { conn, frame } => self.send_frame(conn, &frame),
             Output::ClientSocket { conn, command } => {
@@ -196,6 +191,14 @@ impl Router {
             Output::Read(read) => self.read(read),
             Output::Discard(old) => discard(old),
             Output::Event(event) => self.event(&event),
+        }
+    }
+
+    fn send_snapshot(&mut self, link: LinkId, state: &Database) {
+        self.send_packet(link, &Packet::Snap(state.last_applied()));
+        if let (Some(outbox), Some(peers)) = (self.links.outboxes.get(&link), &self.peers) {
+            let activity = ProgressReporter::new(link, peers.learner.to_core.clone());
+            outbox.push_stream(snapshot::pieces(state, activity));
         }
     }
 

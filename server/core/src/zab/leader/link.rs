@@ -66,6 +66,20 @@ pub(crate) enum LinkState {
     Serving,
 }
 
+impl LinkState {
+    /// Whether the learner has sent its first packet, but not yet ACKEPOCH.
+    pub(super) fn precedes_ack_epoch(self) -> bool {
+        matches!(
+            self,
+            Self::AwaitListing
+                | Self::AwaitOlderLink(_)
+                | Self::AwaitEpoch
+                | Self::ExpectAckEpoch
+                | Self::Rejected
+        )
+    }
+}
+
 /// The leader's connection to one follower or observer.
 #[derive(Debug)]
 pub(crate) struct Link {

@@ -68,6 +68,21 @@ impl Learner {
         }
     }
 
+    /// Handles the report that no config lists this server.
+    fn await_listing(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
+        if self.via_master {
+            local.election.bypass_masters();
+            return Err(RoleOver("its observer master does not list it".into()));
+        }
+        let line = local.ensemble.committed().servers.get(&self.leader);
+        let host = line.map(|line| line.host.clone()).unwrap_or_default();
+        out.push(Output::Event(PeerEvent::Unlisted { host }));
+        // A server that was removed may still hold clients, which must move to a member.
+        local.clients.state_replaced(out);
+        self.answer_ping(Zxid::ZERO, Vec::new(), out);
+        Ok(())
+    }
+
     /// Handles LEADERINFO. Persists a new epoch in `acceptedEpoch` before replying, and ends the role if the epoch is
     /// older than the accepted one.
     #[expect(
@@ -86,19 +101,7 @@ impl Learner {
                 self.session_packet(packet, local, out);
                 return Ok(());
             }
-            Packet::Unlisted if self.via_master => {
-                local.election.bypass_masters();
-                return Err(RoleOver("its observer master does not list it".into()));
-            }
-            Packet::Unlisted => {
-                let line = local.ensemble.committed().servers.get(&self.leader);
-                let host = line.map(|line| line.host.clone()).unwrap_or_default();
-                out.push(Output::Event(PeerEvent::Unlisted { host }));
-                // A server that was removed may still hold clients, which must move to a member.
-                local.clients.state_replaced(out);
-                self.answer_ping(Zxid::ZERO, Vec::new(), out);
-                return Ok(());
-            }
+            Packet::Unlisted => return self.await_listing(local, out),
             Packet::DuplicateId => {
                 local.mark_duplicate(self.leader, out);
                 return Err(RoleOver("another running server has its id".into()));
