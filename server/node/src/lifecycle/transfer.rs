@@ -42,8 +42,10 @@ pub async fn before_stop(core: &CoreHandle) {
             return;
         }
     }
-    let settled = wait_until(core, |s| s.state != ServerState::Leading && s.serving);
-    if timeout(SETTLE_MAX, settled).await.is_err() {
+    // An election means that the successor is gone too.
+    let is_settled = |s: &Status| s.state != ServerState::Leading && s.serving;
+    let settled = wait_until(core, |s| is_settled(s) || s.election.is_some());
+    if timeout(SETTLE_MAX, settled).await.is_err() || !is_settled(&core.published().status) {
         warn!("stopping: the new leader does not serve clients yet");
         return;
     }
