@@ -2927,7 +2927,7 @@ spec:
                   secretName:
                     description: |-
                       Name of a Secret with the key `password`, which must have the same value in all sites. The sites authenticate
-                      each other with it. The name must end in `-quorate-files`.
+                      each other with it, and derive the CA for TLS between servers from it. The name must end in `-quorate-files`.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -3090,18 +3090,17 @@ spec:
                     - name
                     type: object
                   peer:
-                    default:
-                      mode: Disabled
-                    description: TLS for connections between servers.
+                    description: TLS for connections between servers, which is on by default.
                     properties:
                       mode:
-                        default: Disabled
                         description: |-
-                          TLS mode between servers. `Disabled`: plaintext. `Require`: mutual TLS. Enabling TLS on a running ensemble
-                          restarts each server three times. Once enabled, it cannot be disabled.
+                          TLS mode between servers. If unset, they use mutual TLS with a CA that signs only servers, once the ensemble has no
+                          Apache or external members. `Require`: mutual TLS with the ensemble's certificate, which clients see too. `Disabled`:
+                          plaintext, for example in a service mesh. A change restarts each server three times.
                         enum:
                         - Disabled
                         - Require
+                        nullable: true
                         type: string
                     type: object
                   secretName:
@@ -3118,7 +3117,7 @@ spec:
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                 type: object
                 x-kubernetes-validations:
-                - message: "tls.secretName and tls.issuerRef have no effect while client.mode and peer.mode are Disabled: set one of the modes, or remove secretName and issuerRef"
+                - message: "tls.secretName and tls.issuerRef have no effect unless client.mode is Allow or Require, or peer.mode is Require: set one of the modes, or remove secretName and issuerRef"
                   rule: >-
                     (!has(self.secretName) && !has(self.issuerRef)) || (has(self.client) &&
                     has(self.client.mode) && self.client.mode != 'Disabled') || (has(self.peer) &&
@@ -5620,8 +5619,8 @@ spec:
                 type: boolean
               peerTls:
                 description: |-
-                  The phases of enabling TLS between servers by rolling restarts. Servers in adjacent phases can connect to each
-                  other.
+                  The phases through which rolling restarts turn TLS between servers on or off. Servers in adjacent phases can connect
+                  to each other.
                 enum:
                 - Disabled
                 - Accept
@@ -5791,17 +5790,6 @@ spec:
         - message: "listeners with tls Require have no port while tls.client.mode is Disabled: set tls.client.mode to Allow or Require, or remove tls from the listeners"
           rule: "!has(self.spec.listeners) || self.spec.listeners.all(listener, !has(listener.tls) || listener.tls != 'Require') || (has(self.spec.tls) && has(self.spec.tls.client) && has(self.spec.tls.client.mode) && self.spec.tls.client.mode != 'Disabled')"
         - message: >-
-            tls.peer.mode cannot be changed unless status.peerTls is Disabled, because TLS
-            between servers cannot be turned off; set it back to its old value. If the status
-            lacks that field, wait for the operator or upgrade it
-          rule: "(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) ? self.spec.tls.peer.mode : 'Disabled') == (has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled') || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled')"
-        - message: >-
-            tls.secretName and tls.issuerRef cannot be changed while peer.mode is Require,
-            because servers with certificates of the old and the new CA would refuse each
-            other; set them back to their old values, and replace the content of the Secret,
-            with both CAs in ca.crt for some time
-          rule: "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || (has(self.spec.site) && has(self.spec.site.caSecretName)) || (has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)) || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
-        - message: >-
             bootstrap cannot be changed, because it says how the ensemble began; set it
             back to its old value, or create a new ZkEnsemble with the other one
           rule: "!has(self.spec.bootstrap) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)"
@@ -5839,8 +5827,14 @@ spec:
           rule: "!has(self.spec.site) || has(oldSelf.spec.site) || !has(self.spec.bootstrap) || (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete)"
         - message: "each zone in observers.zones takes 32 server ids from site.firstObserverId on, which must end at 255 and cannot include the eight ids from site.firstId: remove zones, or change site.firstObserverId"
           rule: "!has(self.spec.site) || !has(self.spec.observers) || !has(self.spec.observers.zones) || ((has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones) <= 256 && (self.spec.site.firstId + 7 < (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) || self.spec.site.firstId >= (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones)))"
-        - message: "TLS between sites needs a CA that they share: set site.caSecretName, tls.secretName or tls.issuerRef"
+        - message: "tls.peer.mode Require in a site needs a CA that they share: remove tls.peer, or set site.caSecretName, tls.secretName or tls.issuerRef"
           rule: "!has(self.spec.site) || !(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) && self.spec.tls.peer.mode != 'Disabled') || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || ((has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) && oldSelf.spec.tls.peer.mode != 'Disabled') && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
+        - message: >-
+            tls.secretName and tls.issuerRef of a site cannot be changed while peer.mode is
+            Require, because the other sites would refuse a new CA; set them back to their
+            old values, and replace the content of the Secret, with both CAs in ca.crt for
+            some time
+          rule: "!has(oldSelf.spec.site) || !(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) && self.spec.tls.peer.mode != 'Disabled') || !(has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) && oldSelf.spec.tls.peer.mode != 'Disabled') || has(oldSelf.spec.site.caSecretName) || (has(self.spec.site) && has(self.spec.site.caSecretName)) || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
         - message: "site.caSecretName needs tls, without tls.secretName and tls.issuerRef: set the TLS modes, and keep one of the three fields"
           rule: "!has(self.spec.site) || !has(self.spec.site.caSecretName) || (has(self.spec.tls) && !has(self.spec.tls.secretName) && !has(self.spec.tls.issuerRef))"
         - message: "if the policy is enabled, networkPolicy.sitesFrom is required with site, and has no effect without it: list the namespaces or address ranges of the other members in sitesFrom, or remove it if there is no site"

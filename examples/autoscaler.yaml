@@ -8,8 +8,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   observers:
     # `replicas` is omitted, because the autoscaler manages it.
     # A zone keeps its clients if it has servers on two nodes.

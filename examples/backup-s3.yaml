@@ -13,8 +13,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   backup:
     # Each ensemble needs its own path.
     url: s3://backups/orders

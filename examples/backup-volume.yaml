@@ -7,8 +7,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   backup:
     volume:
       # An existing claim in the ensemble's namespace. Its storage should outlive the cluster, as NFS does.

@@ -16,5 +16,3 @@ spec:
         memory: 64Mi
       limits:
         memory: 512Mi
-  tls:
-    peer: {mode: Require}

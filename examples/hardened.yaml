@@ -1,4 +1,4 @@
-# An ensemble with TLS between its servers, passwords from Secrets, and a separate volume for the transaction log.
+# An ensemble with passwords from Secrets, and a separate volume for the transaction log.
 # See docs/security/credentials.md. Create the Secrets first:
 #
 #   kubectl create secret generic orders-users-quorate-files --from-literal=solr=PASSWORD
@@ -11,8 +11,6 @@ spec:
   auth:
     usersSecretName: orders-users-quorate-files
     superUserSecretName: orders-super-quorate-files
-  tls:
-    peer: {mode: Require}
   voters:
     replicas: 3
     storage: {size: 1Gi}

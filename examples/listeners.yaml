@@ -10,7 +10,6 @@ spec:
     storage: {size: 10Gi}
   tls:
     client: {mode: Allow}
-    peer: {mode: Require}
   listeners:
     - name: edge
       type: LoadBalancer

@@ -12,5 +12,3 @@ spec:
       size: 5Gi
       # Replace it with a low-latency StorageClass of your cluster.
       storageClassName: fast
-  tls:
-    peer: {mode: Require}

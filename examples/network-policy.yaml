@@ -8,8 +8,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   networkPolicy:
     # These peers may connect to the client ports.
     clientFrom:

@@ -8,8 +8,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   observers:
     # The total for all zones. Omit it if an autoscaler manages the number.
     replicas: 6

@@ -39,5 +39,3 @@ spec:
           image: YOUR-IMAGE
           resources: {limits: {memory: 128Mi}}
           volumeMounts: [{name: scratch, mountPath: /scratch}]
-  tls:
-    peer: {mode: Require}

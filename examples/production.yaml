@@ -21,4 +21,3 @@ spec:
       limits: {memory: 1Gi}
   tls:
     client: {mode: Allow}
-    peer: {mode: Require}

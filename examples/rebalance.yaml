@@ -7,8 +7,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   observers:
     replicas: 2
     zones:

@@ -7,8 +7,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   # It cannot be changed later, and has no effect if the volumes already have data.
   bootstrap:
     fromBackup:

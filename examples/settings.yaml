@@ -7,8 +7,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   # All values are strings, so quote numbers.
   config:
     # Changes of these keys apply without a restart.

@@ -19,5 +19,5 @@ spec:
       - orders-voter-0.orders-peers.shop.svc.cluster.local
       - orders-voter-1.orders-peers.shop.svc.cluster.local
     secretName: sites-quorate-files
-    # With the operator's TLS, copy spec.tls from the old ensemble, and name the copy of its CA here.
+    # If clients use the operator's certificate, copy spec.tls from the old ensemble, and name the copy of its CA here.
     # caSecretName: sites-ca

@@ -8,8 +8,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   tenants:
     # Other namespaces that may have tenants. Their ZkTenants set ensemble.namespace.
     namespaces: [search]

@@ -9,8 +9,5 @@ spec:
     storage: {size: 10Gi}
   tls:
     client: {mode: Require}
-    # With TLS between servers, the issuer must provide ca.crt (ACME issuers do not) and cannot be changed later. Any
-    # certificate of its CA can join the ensemble, so use a dedicated CA.
-    peer: {mode: Require}
     # An Issuer in the ensemble's namespace. The kind can also be ClusterIssuer.
     issuerRef: {kind: Issuer, name: orders}

@@ -1,4 +1,4 @@
-# TLS for clients and between servers, with certificates that the operator issues and renews. Clients need ca.crt from the
+# TLS for clients, with a certificate that the operator issues and renews. Clients need ca.crt from the
 # Secret orders-tls. See docs/security/tls.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
@@ -11,5 +11,3 @@ spec:
   tls:
     # Require: only port 2281, with TLS. Allow also keeps the plaintext port 2181.
     client: {mode: Require}
-    # TLS between servers cannot be turned off again.
-    peer: {mode: Require}

@@ -8,8 +8,6 @@ spec:
   voters:
     replicas: 3
     storage: {size: 10Gi}
-  tls:
-    peer: {mode: Require}
   updates:
     # Times are UTC. A window without days applies every day.
     windows:

@@ -37,6 +37,7 @@ mod node_loss;
 mod observers;
 mod operators;
 mod parallel;
+mod peer_tls;
 mod pinned_clients;
 mod placement;
 mod platforms;

@@ -70,7 +70,7 @@ pub fn ensemble(replicas: i32) -> ZkEnsemble {
 pub fn tls(client: ClientTlsMode, peer: PeerTlsMode, secret_name: Option<&str>) -> Tls {
     Tls {
         client: ClientTls { mode: client },
-        peer: PeerTls { mode: peer },
+        peer: PeerTls { mode: Some(peer) },
         secret_name: secret_name.map(str::to_owned),
         issuer_ref: None,
     }

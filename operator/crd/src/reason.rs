@@ -106,6 +106,7 @@ reasons! {
     }
     "Parts of the spec without effect" "These reasons leave `Degraded` False, and come with a warning event." {
         UnknownSettings "the servers ignore keys of `spec.config`" => "correct or remove them";
+        PeerTlsWaiting "TLS between the servers, or a change of their CA, waits for members elsewhere" => "do what the message says in [the other sites](../sites/set-up.md#tls), or finish the migration";
         VolumesLarger "the size is below that of the volumes, which cannot shrink" => "set the size in the message";
         VolumesOfOtherClass "volumes have another StorageClass than the spec" => "to replace them, set `volumes.whenClassChanged: Delete`";
     }
@@ -208,7 +209,7 @@ reasons! {
         ChangingSettings "the servers apply settings that need no restart";
         GrowingVolumes "[the volumes grow](../kubernetes/change.md#enlarge-the-volumes)";
         ReplacingVolumes "the volumes are replaced by ones of another StorageClass";
-        EnablingPeerTls "[TLS between the servers is turned on](../security/tls.md#between-the-servers-of-a-running-ensemble)";
+        EnablingPeerTls "[TLS between the servers](../security/tls.md#between-the-servers) is turned on or off, or gets another CA";
         ScalingUp "voters are added";
         ScalingDown "voters or observers are removed";
         ReplacingVoter "a server takes over the vote of another one";

@@ -88,7 +88,7 @@ pub struct Site {
     pub host: Option<String>,
 
     /// Name of a Secret with the key `password`, which must have the same value in all sites. The sites authenticate
-    /// each other with it. The name must end in `-quorate-files`.
+    /// each other with it, and derive the CA for TLS between servers from it. The name must end in `-quorate-files`.
     #[x_kube(
         validation = Rule::new("self.matches('^[a-z0-9][-a-z0-9.]*-quorate-files$')").message(
             "site.secretName must be the name of a Secret that ends in -quorate-files: copy the password into such a \

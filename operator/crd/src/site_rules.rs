@@ -60,22 +60,43 @@ pub(super) fn observer_ids() -> Rule {
     )
 }
 
+/// Returns an expression that is true if servers use the certificate of `spec.tls` between them.
+fn requires_peer_tls(spec: &str) -> String {
+    format!(
+        "(has({spec}.tls) && has({spec}.tls.peer) && has({spec}.tls.peer.mode) && {spec}.tls.peer.mode != 'Disabled')"
+    )
+}
+
 /// Refuses an update after which a site would use a new CA of its own between servers. A new object may do so, because
 /// its volumes may be from a site that did. The operator refuses it if they are not.
 pub(super) fn shared_ca() -> Rule {
-    let has_peer_tls = |spec: &str| {
-        format!(
-            "(has({spec}.tls) && has({spec}.tls.peer) && has({spec}.tls.peer.mode) && \
-             {spec}.tls.peer.mode != 'Disabled')"
-        )
-    };
-    let (new, old) = (has_peer_tls("self.spec"), has_peer_tls("oldSelf.spec"));
+    let [new, old] = ["self.spec", "oldSelf.spec"].map(requires_peer_tls);
     Rule::new(format!(
         "!has(self.spec.site) || !{new} || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || \
          has(self.spec.tls.issuerRef) || ({old} && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
     ))
     .message(
-        "TLS between sites needs a CA that they share: set site.caSecretName, tls.secretName or tls.issuerRef",
+        "tls.peer.mode Require in a site needs a CA that they share: remove tls.peer, or set site.caSecretName, \
+         tls.secretName or tls.issuerRef",
+    )
+}
+
+/// Sites do not learn the CAs of each other's provided certificates, so they cannot overlap a change of them.
+pub(super) fn same_certificate_source() -> Rule {
+    let [new, old] = ["self.spec", "oldSelf.spec"].map(requires_peer_tls);
+    Rule::new(format!(
+        "!has(oldSelf.spec.site) || !{new} || !{old} || has(oldSelf.spec.site.caSecretName) || \
+         (has(self.spec.site) && has(self.spec.site.caSecretName)) || \
+         (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || \
+         ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == \
+         (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && \
+         has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && \
+         (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
+    ))
+    .message(
+        "tls.secretName and tls.issuerRef of a site cannot be changed while peer.mode is Require, because the other \
+         sites would refuse a new CA; set them back to their old values, and replace the content of the Secret, with \
+         both CAs in ca.crt for some time",
     )
 }
 

@@ -115,30 +115,6 @@ use super::updates::Updates;
          Allow or Require, or remove tls from the listeners"
     ),
     validation = Rule::new(
-        "(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) ? \
-         self.spec.tls.peer.mode : 'Disabled') == (has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && \
-         has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled') || \
-         (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled')"
-    ).message(
-        "tls.peer.mode cannot be changed unless status.peerTls is Disabled, because TLS between servers cannot be \
-         turned off; set it back to its old value. If the status lacks that field, wait for the operator or upgrade it"
-    ),
-    validation = Rule::new(
-        "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || \
-         self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || \
-         (has(self.spec.site) && has(self.spec.site.caSecretName)) || \
-         (has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)) || \
-         (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || \
-         ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == \
-         (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && \
-         has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && \
-         (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
-    ).message(
-        "tls.secretName and tls.issuerRef cannot be changed while peer.mode is Require, because servers with \
-         certificates of the old and the new CA would refuse each other; set them back to their old values, \
-         and replace the content of the Secret, with both CAs in ca.crt for some time"
-    ),
-    validation = Rule::new(
         "!has(self.spec.bootstrap) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)"
     ).message(
         "bootstrap cannot be changed, because it says how the ensemble began; set it back to its old value, or \
@@ -176,6 +152,7 @@ use super::updates::Updates;
     validation = crate::site_rules::no_pending_bootstrap(),
     validation = crate::site_rules::observer_ids(),
     validation = crate::site_rules::shared_ca(),
+    validation = crate::site_rules::same_certificate_source(),
     validation = crate::site_rules::one_certificate_source(),
     validation = crate::site_rules::policy_admits_sites(),
     validation = crate::site_rules::own_secret()

@@ -4,8 +4,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// TLS for client connections and between servers. If neither `secretName` nor `issuerRef` is set, the operator creates
-/// and renews a CA and a server certificate in the Secrets `NAME-ca` and `NAME-tls`.
+/// TLS for client connections and between servers. If a mode needs the ensemble's certificate, and neither `secretName`
+/// nor `issuerRef` is set, the operator creates and renews a CA and the certificate in the Secrets `NAME-ca` and `NAME-tls`.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
          (has(self.client) && has(self.client.mode) && self.client.mode != 'Disabled') \
          || (has(self.peer) && has(self.peer.mode) && self.peer.mode != 'Disabled')"
     ).message(
-        "tls.secretName and tls.issuerRef have no effect while client.mode and peer.mode are Disabled: set one \
-         of the modes, or remove secretName and issuerRef"
+        "tls.secretName and tls.issuerRef have no effect unless client.mode is Allow or Require, or peer.mode is \
+         Require: set one of the modes, or remove secretName and issuerRef"
     ),
     validation = Rule::new("!has(self.secretName) || !has(self.issuerRef)").message(
         "tls cannot have both secretName and issuerRef: remove one of them"
@@ -26,8 +26,8 @@ pub struct Tls {
     #[serde(default)]
     pub client: ClientTls,
 
-    /// TLS for connections between servers.
-    #[serde(default)]
+    /// TLS for connections between servers, which is on by default.
+    #[serde(default, skip_serializing_if = "PeerTls::is_unset")]
     pub peer: PeerTls,
 
     /// Name of a Secret of type `kubernetes.io/tls` with your own server certificate. If `peer.mode` is `Require`, the
@@ -121,25 +121,33 @@ pub enum ClientTlsMode {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerTls {
-    /// TLS mode between servers. `Disabled`: plaintext. `Require`: mutual TLS. Enabling TLS on a running ensemble
-    /// restarts each server three times. Once enabled, it cannot be disabled.
-    #[serde(default)]
-    pub mode: PeerTlsMode,
+    /// The mode; `None` for TLS with a CA that signs only servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<PeerTlsMode>,
 }
 
-/// The TLS mode for connections between servers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+impl PeerTls {
+    fn is_unset(&self) -> bool {
+        self.mode.is_none()
+    }
+}
+
+/// TLS mode between servers. If unset, they use mutual TLS with a CA that signs only servers, once the ensemble has no
+/// Apache or external members. `Require`: mutual TLS with the ensemble's certificate, which clients see too. `Disabled`:
+/// plaintext, for example in a service mesh. A change restarts each server three times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PeerTlsMode {
     /// Servers connect to each other in plaintext.
-    #[default]
     Disabled,
-    /// Servers connect to each other with mutual TLS only.
+    /// Servers connect to each other with mutual TLS and the ensemble's certificate.
     Require,
 }
 
-/// The phases of enabling TLS between servers by rolling restarts. Servers in adjacent phases can connect to each
-/// other.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// The phases through which rolling restarts turn TLS between servers on or off. Servers in adjacent phases can connect
+/// to each other.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum PeerTlsPhase {
     /// Servers neither use nor accept TLS.
     #[default]

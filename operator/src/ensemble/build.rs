@@ -12,6 +12,7 @@ mod known_settings;
 mod labels;
 mod network_policy;
 pub(super) mod pdb;
+mod peer_tls;
 mod pins;
 mod properties;
 mod references;
@@ -34,7 +35,7 @@ use kube::api::DynamicObject;
 
 pub(super) use auth::check_passwords;
 pub use config_map::FileSettings;
-pub(super) use config_map::{CONF_VOLUME, lists_members};
+pub(super) use config_map::{CONF_VOLUME, lists_members, peer_tls_of_revision};
 pub use config_map::{revision as settings_revision, server_line};
 pub(super) use exports::export_resource;
 pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
@@ -44,6 +45,7 @@ pub use labels::{
     ADDRESS_LABELS, MANAGED_BY_SELECTOR, ensemble_selector, managed_voter_selector,
     observer_selector, voter_labels, voter_pod_labels, voter_selector,
 };
+pub(super) use peer_tls::{bundle_key, file_key, mounted_trust};
 pub use pins::{Pins, StoredTemplate, Trial};
 pub(super) use references::references;
 pub use references::{Reference, ReferenceKind};
@@ -170,7 +172,7 @@ impl ConfigHashes {
         let known = self.config_hashes.get(&servers.set_name(ensemble));
         known
             .cloned()
-            .unwrap_or_else(|| servers.config_hash(ensemble, settings_revision(ensemble)))
+            .unwrap_or_else(|| servers.config_hash(ensemble, config_map::runtime_hash(ensemble)))
     }
 }
 

@@ -8,12 +8,15 @@
 //! The operator's CA is in the Secret `NAME-ca`, or in the user's copy of one that `site.caSecretName` names. No server
 //! mounts it. The server certificate, its key and the CA bundle are in `NAME-tls`. The kubelet propagates a renewal to
 //! the mounted files and the servers reload them, so certificates are not part of the pod template.
+//!
+//! By default, servers have other certificates between them, which `peer_keys` issues.
 
 mod cert_manager;
 mod condition;
 mod decide;
 mod issue;
 mod names;
+mod peer_keys;
 mod read;
 mod secret_guard;
 mod secrets;
@@ -23,6 +26,7 @@ pub(super) use cert_manager::request_resource;
 pub use condition::{condition, usable};
 pub use decide::{CertificateAction, IssueCause};
 pub(super) use names::covers;
+pub use peer_keys::PeerKeys;
 pub use read::{Authority, CertificateInfo, Certificates, Leaf, SecretState};
 pub(super) use secrets::{fetch_issued, fetch_managed, fetch_provided, write};
 

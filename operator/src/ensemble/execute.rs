@@ -106,6 +106,10 @@ async fn write<M: Members>(
         return Ok(());
     }
     claims::update(&context.client, persisted, outcome).await?;
+    // New pods could not start without these keys.
+    if !Box::pin(certificate::update_peer_keys(context, persisted, outcome)).await? {
+        return Ok(());
+    }
     let postponing = step_guard::postponing_pins(context, persisted, outcome).await?;
     outcome.is_postponed = postponing.is_some();
     // Apply nothing while the TLS Secret is unusable: new pods could not start.

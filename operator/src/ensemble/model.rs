@@ -33,6 +33,7 @@ pub(super) mod members;
 mod mounts;
 pub(super) mod mutants;
 pub(super) mod old_ensemble;
+pub(crate) mod peer_tls;
 mod quota;
 mod requests;
 mod scheduler;

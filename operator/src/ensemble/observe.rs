@@ -15,6 +15,7 @@ mod old;
 mod old_services;
 mod outages;
 mod owners;
+mod peers;
 mod pods;
 mod prune;
 mod references;
@@ -47,6 +48,7 @@ pub(super) use self::old_services::old_services;
 pub use self::old_services::{OLD_SELECTOR_ANNOTATION, OldService, ServiceSelector};
 pub use self::outages::OutageCause;
 use self::owners::{ObjectOwners, is_owned};
+pub(super) use self::peers::PeerSetup;
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
 pub(super) use self::pods::{SERVES_OTHER_ENSEMBLE, read_pod};
@@ -63,10 +65,11 @@ pub use self::volumes::{
 pub use self::zones::zones_of;
 use super::build::{FileSettings, Reference, StoredTemplate};
 use super::certificates;
-use super::certificates::Certificates;
+use super::certificates::{Certificates, PeerKeys};
 use super::record::Record;
 use super::validate::ValidatedEnsemble;
 use super::validate::observers::ObserverGroup;
+use super::validate::peer_trust::Signer;
 use super::validate::tls::CertificateSource;
 use super::validate::volumes::VolumeSpec;
 use crate::error::{ApiResultExt, ReconcileError};
@@ -115,8 +118,10 @@ pub struct Observed {
     pub old: OldEnsemble,
     /// The members outside this site, and the sites' registry. Empty without `spec.site`.
     pub site: SiteSurvey,
-    /// The state of the certificates; `None` if TLS is off.
+    /// The state of the ensemble's certificate; `None` if the spec needs none.
     pub certificates: Option<Certificates>,
+    /// The operator's keys for TLS between servers.
+    pub peer_keys: PeerKeys,
     /// The addresses and ports at which the existing Services are exposed, by Service name.
     pub services: BTreeMap<String, Exposure>,
     /// The version of each server that is too old for this operator, by its pod.
@@ -226,13 +231,18 @@ pub async fn cluster<M: Members>(
             .filter_map(Exposure::from_service)
             .collect(),
         to_prune,
+        ..servers
+    };
+    Box::pin(add_files(client, ensemble, config, &mut observed)).await?;
+    let keys = format!("Secret {}", ensemble.peer_keys_name());
+    found.classify(keys, observed.peer_keys.metadata(), ensemble);
+    let mut observed = Observed {
         versions: found.versions,
         foreign: found.foreign,
         owned_by_predecessor: found.owned_by_predecessor,
         orphans: found.orphans,
-        ..servers
+        ..observed
     };
-    Box::pin(add_files(client, ensemble, config, &mut observed)).await?;
     add_zones_and_reports(client, members, &mut observed).await?;
     Ok(observed)
 }
@@ -298,6 +308,10 @@ async fn add_files(
     .chain(observed.proven.iter().map(|proven| &proven.template))
     .collect();
     observed.faulty_references = references::faults(client, ensemble, in_use).await?;
+    let mut signers = observed.peer_signers();
+    let is_for_peers = ensemble.tls.is_for_peers();
+    signers.extend(is_for_peers.then(|| Signer::Provided(ensemble.tls_secret_name())));
+    observed.peer_keys = PeerKeys::fetch(client, ensemble, &signers).await?;
     Ok(())
 }
 

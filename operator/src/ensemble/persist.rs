@@ -16,7 +16,7 @@ use crate::members::Members;
 pub(super) struct PersistedPlan<'a> {
     /// The `ZkEnsemble` as of the latest status write.
     pub(super) object: ZkEnsemble,
-    /// The validated spec, with the plan's bootstrap state and peer TLS phase.
+    /// The validated spec, with the plan's bootstrap state and TLS settings.
     pub(super) ensemble: ValidatedEnsemble,
     pub(super) observed: &'a Observed,
     pub(super) plan: Plan,
@@ -43,13 +43,14 @@ pub(super) async fn decisions<'a, M: Members>(
 ) -> Result<PersistedPlan<'a>, ReconcileError> {
     let previous = object.status.clone();
     let reported = previous.as_ref().and_then(|s| s.observed_generation);
+    ensemble.tls = plan.tls.clone();
     let gate = &context.rollout_gate;
     gate.observe(&ensemble, reported, plan.is_converged);
     gate.observe_pods(&ensemble, observed, planned_at);
     if plan.is_stopped {
         gate.release(&ensemble);
     }
-    (ensemble.formation, ensemble.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
+    ensemble.formation = plan.formation.clone();
     let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
     let object = write_status(context, object, &status).await?;
     let cache = &context.cache;

@@ -15,9 +15,9 @@
 //! the status, the parameters of the desired objects (such as the replica count), and at most one `Step`. The caller
 //! records the state, applies the objects, and only then executes the step.
 //!
-//! While a migration is in progress, `migration.rs` moves the votes. Otherwise `peer_tls.rs` advances the TLS phase if it
-//! can, `quorum.rs` derives the leader, the membership and the in-sync voters from the servers' reports, and three stages
-//! follow.
+//! `peer_tls.rs` first chooses the phase and the CAs of TLS between servers. While a migration is in progress,
+//! `migration.rs` moves the votes. Otherwise `quorum.rs` derives the leader, the membership and the in-sync voters from the
+//! servers' reports, and three stages follow.
 //!
 //! **Proposals.** Each rule may propose a step, in this order of priority:
 //!
@@ -94,6 +94,7 @@ mod member_lines;
 mod migration;
 mod observers;
 mod peer_tls;
+mod peer_trust;
 mod quorum;
 mod recovery;
 mod replace;
@@ -118,9 +119,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{
-    Formation, LaggingVoter, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery,
-};
+use quorate_crd::{Formation, LaggingVoter, MemberState, MigrationStatus, Operation, Recovery};
 use zk_wire::Zxid;
 
 pub(crate) use bootstrap::BootstrapState;
@@ -147,6 +146,7 @@ use super::condition::{Condition, Difference, Finding};
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;
+use super::validate::tls::TlsSpec;
 
 /// Seconds for which every voter must have been ready before the next restart, so that a server that crashes soon after
 /// starting is noticed first.
@@ -199,8 +199,8 @@ pub struct Plan {
     pub migration: Option<MigrationStatus>,
     /// The decisions that only a site has; `None` without `spec.site`.
     pub site: Option<SitePlan>,
-    /// The phase of TLS between servers. The caller saves it in the status before acting on the plan.
-    pub peer_tls: PeerTlsPhase,
+    /// The TLS settings for new pods. The caller saves the phase in the status before acting on the plan.
+    pub tls: TlsSpec,
     /// The replica count for the voters' StatefulSet.
     pub voter_replicas: u8,
     /// The volume sizes for the voters' StatefulSet.
@@ -232,10 +232,11 @@ pub struct Plan {
 
 /// Computes the conditions and the next step from the spec and the observed state.
 pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Plan {
-    let ensemble = &bootstrap::with_observed_completion(ensemble, observed);
+    let ensemble = bootstrap::with_observed_completion(ensemble, observed);
+    let ensemble = &peer_tls::advanced(ensemble, observed);
     match ensemble.migrating() {
         Some(spec) => migration::plan(ensemble, spec, observed, now),
-        None => plan_towards(&peer_tls::advanced(ensemble, observed), observed, now),
+        None => plan_towards(ensemble, observed, now),
     }
 }
 
@@ -364,7 +365,7 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         },
         recovery: recovery.record,
         migration,
-        peer_tls: ensemble.tls.peer_phase,
+        tls: ensemble.tls.clone(),
         members: joining::members_to_apply(ensemble, observed, quorum.members().clone()),
         joins_with_address: member_lines::joins_with_address(ensemble, observed, &quorum),
         site: site.map(|site| site.plan),

@@ -16,6 +16,7 @@ mod leader_changes;
 mod manual_edits;
 mod migrations;
 mod namespace_deletion;
+mod peer_tls;
 mod pod_dry_runs;
 mod privileges;
 mod probes;

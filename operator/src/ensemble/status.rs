@@ -40,7 +40,7 @@ pub fn with_decisions(
         assigned_ids: ensemble.assigned_ids,
         owns_volumes: ensemble.volumes.when_deleted == Retention::Delete
             || previous.is_some_and(|status| status.owns_volumes),
-        peer_tls: Some(plan.peer_tls),
+        peer_tls: Some(plan.tls.peer_phase),
         formation: Some(plan.formation.clone()),
         membership: plan.formation.complete.then(|| plan.members.to_record()),
         recovery: plan.recovery.clone(),
@@ -247,8 +247,7 @@ pub fn compose_blocked(
             ConditionStatus::Unknown,
         ),
     ];
-    let tls = object.spec.tls.as_ref().map(TlsSpec::from);
-    let tls = tls.filter(TlsSpec::is_on);
+    let tls = Some(TlsSpec::read(object)).filter(TlsSpec::is_on);
     let backup = object.spec.backup.as_ref();
     let of_site = [
         condition_type::SITE_FAULT_TOLERANT,

@@ -13,6 +13,7 @@ pub mod migration;
 mod names;
 mod network;
 pub mod observers;
+pub mod peer_trust;
 pub mod permission;
 pub mod pods;
 pub mod site;
@@ -30,9 +31,8 @@ use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
     Auth, ClientService, ClientTlsMode, Formation, LaggingVoter, Listener, NetworkAccess,
-    Operation, PeerTlsMode, PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources,
-    SITE_ID_COUNT, Spread, Template, Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned,
-    setting,
+    Operation, PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources, SITE_ID_COUNT, Spread,
+    Template, Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned, setting,
 };
 
 use self::backup::{BackupSpec, RestoreSource};
@@ -40,9 +40,10 @@ pub use self::invalid::InvalidSpec;
 use self::issuing::{IssuingRules, IssuingViolation};
 use self::migration::MigrationSpec;
 pub(super) use self::names::{
-    ADDRESS_COUNT, BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER,
+    ADDRESS_COUNT, BACKUP_CONTAINER, PEER_KEYS_SUFFIX, RESTORE_CONTAINER, SERVER_CONTAINER,
 };
 use self::observers::ObserverSpec;
+use self::peer_trust::Signer;
 use self::pods::PodRules;
 use self::site::SiteSpec;
 use self::tls::TlsSpec;
@@ -239,11 +240,20 @@ impl ValidatedEnsemble {
             && asked.is_some_and(|value| !value.trim().eq_ignore_ascii_case("none"))
     }
 
-    /// Whether servers need a CA bundle to verify the certificates of peers or clients.
+    /// Whether servers need the CA bundle of the ensemble's certificate, to verify peers or clients.
     pub fn needs_ca_bundle(&self) -> bool {
-        self.tls.peer != PeerTlsMode::Disabled
-            || self.tls.peer_phase != PeerTlsPhase::Disabled
-            || self.requests_client_certs()
+        self.tls.is_for_peers() || self.peers_use_tls_secret() || self.requests_client_certs()
+    }
+
+    /// Whether the Secret with the ensemble's certificate has all that servers use for TLS between them.
+    pub fn peers_use_tls_secret(&self) -> bool {
+        self.tls.peer_phase != PeerTlsPhase::Disabled
+            && self.tls.peer_trust == Signer::Provided(self.tls_secret_name()).into()
+    }
+
+    /// Whether servers need the Secret `NAME-peer-keys`.
+    pub fn peers_use_key_secret(&self) -> bool {
+        self.tls.peer_phase != PeerTlsPhase::Disabled && !self.peers_use_tls_secret()
     }
 }
 
@@ -350,12 +360,7 @@ fn check(name: &str, object: &ZkEnsemble) -> Result<Checked, InvalidSpec> {
     let (spec, status) = (&object.spec, object.status.as_ref());
     check_name(name)?;
     check_config(&spec.config)?;
-    let mut tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
-    // If the status records no peer TLS phase, the ensemble is new or its mode never changed, so the spec's mode
-    // applies.
-    if let Some(phase) = status.and_then(|status| status.peer_tls) {
-        tls.peer_phase = phase;
-    }
+    let tls = TlsSpec::read(object);
     tls::check_secret_name(name, &tls)?;
     let site = SiteSpec::read(object)?;
     if site.is_some() && spec.stopped {

@@ -16,6 +16,8 @@ use serde::de::value::Error;
 use sha2::{Digest, Sha256};
 use zk_wire::{Epoch, Zxid};
 
+use super::version::is_previous_release;
+
 /// Version of a dynamic config: the zxid of the reconfiguration that created it, or 0 for the initial config.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigVersion(pub u64);
@@ -111,6 +113,8 @@ pub struct MemberReport {
     pub capacity: Option<CapacityPage>,
     /// The latest epochs in which the server process has served, with their leaders and causes.
     pub leader_changes: Vec<LeaderChangePage>,
+    /// Whether the server is of the release before this operator's.
+    pub is_previous_release: bool,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -147,6 +151,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             },
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
             capacity: Some(page.capacity),
+            is_previous_release: is_previous_release(&page.version),
             leader_changes: page.leader_changes.unwrap_or_default(),
             migration: page.migration,
             config: ReportedConfig {

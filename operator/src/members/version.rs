@@ -18,6 +18,12 @@ pub fn is_outdated(version: &str) -> bool {
     Version::parse(version).is_ok_and(|version| version < OLDEST_SUPPORTED)
 }
 
+/// Whether a server that reports `version` is of the release [`OLDEST_SUPPORTED`].
+pub(super) fn is_previous_release(version: &str) -> bool {
+    let release = |version: &Version| (version.major, version.minor);
+    Version::parse(version).is_ok_and(|version| release(&version) == release(&OLDEST_SUPPORTED))
+}
+
 /// Returns the version in a reply to `GET /v1/status`, if it is outdated.
 pub(super) fn outdated_version(status: &Reply) -> Option<String> {
     let VersionPage { version } = status.json().ok()?;

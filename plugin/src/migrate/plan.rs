@@ -148,6 +148,10 @@ fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<S
         let tls = "The servers use TLS. Add spec.tls with a certificate of a CA that they and their clients trust.";
         lines.push(tls.to_owned());
     }
+    if settings.is_on("sslQuorum") {
+        lines
+            .push("They use it between them too, so set spec.tls.peer.mode to Require.".to_owned());
+    }
     // Check for migration blockers without the existing NetworkPolicies: if they isolate the old servers, the plan
     // prints an extra policy that allows the traffic.
     let old = Installation {

@@ -2,7 +2,7 @@
 //!
 //! An operator talks only to its own servers. They query the other members, and read and write the [`Registry`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -73,13 +73,26 @@ pub struct SiteRecord {
     #[serde(default)]
     pub prefer_leader: bool,
     /// The number of phases of TLS between servers that all of the site's servers have completed: 1 if they accept TLS,
-    /// and 2 if they also connect with it.
+    /// and 2 if they also connect with it. A site that turns TLS off lowers it once no server is in a later phase.
     #[serde(default)]
     pub peer_tls_phases: u8,
+    /// The CAs of TLS between servers. `None` without TLS, and after a write by a server or an operator of 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_cas: Option<PeerCas>,
     /// Always true: the site's servers take their client port from `zoo.cfg`. Without it, an operator of the previous
     /// release in another site would add client addresses to the member lines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_client_port: bool,
+}
+
+/// The progress of a site in changing the CA of TLS between servers. Operators choose the ids of the CAs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerCas {
+    /// The CAs that all of the site's servers trust.
+    pub trusted: BTreeSet<String>,
+    /// The CAs whose certificates the site's servers present, or are meant to.
+    pub needed: BTreeSet<String>,
 }
 
 /// The right to take one disruptive step. It has no timeout.

@@ -140,11 +140,12 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long volume_loss::each_voter_loses_its_volume "each voter loses its volume";
     Long operators::all_pods_and_operators_die "all pods and all operators die";
     Long tls::certificates_are_renewed "certificates are renewed while clients are connected";
-    Long hardened::peer_tls_is_turned_on "TLS between servers is turned on under load";
+    Long hardened::peer_tls_is_turned_on_and_off "TLS between servers is turned on and off under load";
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long chart_upgrades::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
     Long released::rollback::documented_steps_work "an upgrade from the last release and the changelog's rollback, under load, with TLS, tenants and a backup";
+    Long released::default_peer_tls::comes_and_goes "a default ensemble of the last release gets TLS between its servers, and survives both kinds of rollback";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";
     Long api_errors::api_server_returns_errors "the API server returns errors";
@@ -164,6 +165,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long sites::standby::primary_is_lost "sites: a forced promotion while the primary is down";
     Long sites::standby::drill_failover_failback "sites: a drill, a forced promotion while the primary is cut off, and a failback";
     Long sites::upgrade::from_last_release_and_back "sites: an upgrade from the last release and a rollback, with TLS, tenants and backups";
+    Long sites::upgrade::with_default_peer_tls "sites: default sites of the last release get TLS, change their password, and are rolled back";
     Long repeated_restarts::three_voters "repeated rolling restarts of three voters";
     Long repeated_restarts::five_voters "repeated rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";

@@ -1,8 +1,8 @@
-//! Tests `examples/hardened.yaml`: enabling peer TLS under load, passwords from Secrets, and separate log volumes.
+//! Tests `examples/hardened.yaml`: changing peer TLS under load, passwords from Secrets, and separate log volumes.
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use quorate_testkit::peers::wait_for;
 use serde_json::{Value, json};
@@ -10,6 +10,7 @@ use zk_wire::client::Request;
 
 use super::backups::delete;
 use super::faults::check_writes_on_all_pods;
+use super::peer_tls::CHANGE_LIMIT;
 use super::validation::set;
 use super::{CheckContext, READY_LIMIT, connect, volume_loss};
 use crate::load::Load;
@@ -18,9 +19,6 @@ use crate::repository_file;
 use crate::zke::Zke;
 
 const WRITERS: usize = 2;
-
-/// Timeout for enabling peer TLS, which takes three rolling restarts.
-const ENABLED_LIMIT: Duration = Duration::from_secs(600);
 
 /// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
@@ -54,17 +52,18 @@ fn with_example(
     Ok(said)
 }
 
-/// Enables peer TLS under load. The operator must roll it out in the phases `Accept`, `Prefer` and `Require`, and no session or
-/// write may be lost.
-pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String> {
-    with_example(context, ("/spec/tls", json!({})), |context, example| {
+/// Turns peer TLS on under load, through the phases `Accept`, `Prefer` and `Require`. Then changes its CA to that of the
+/// ensemble's certificate, and turns it off. No session or write may be lost.
+pub(super) fn peer_tls_is_turned_on_and_off(context: &CheckContext<'_>) -> Result<String> {
+    let disabled = json!({ "peer": { "mode": "Disabled" } });
+    with_example(context, ("/spec/tls", disabled), |context, example| {
         let zke = &context.zke;
         let load = Load::start(context.service()?, "/peer-tls", WRITERS)?;
         let lock = LockClients::start(context.service()?)?;
         let began = Instant::now();
         zke.kubectl.apply(zke.namespace, example)?;
         let mut phases: Vec<String> = Vec::new();
-        wait_for("the last phase", ENABLED_LIMIT, || {
+        wait_for("the last phase", CHANGE_LIMIT, || {
             let object = zke.get()?;
             let phase = object.pointer("/status/peerTls").and_then(Value::as_str);
             phases.extend(phase.filter(|p| *p != "Disabled").map(str::to_owned));
@@ -72,17 +71,22 @@ pub(super) fn peer_tls_is_turned_on(context: &CheckContext<'_>) -> Result<String
             ensure!(phase == Some("Require"), "{phases:?}");
             Ok(())
         })?;
-        zke.wait_ready(context.progress, ENABLED_LIMIT)?;
+        context.wait_peer_ca(None)?;
         ensure!(phases == ["Accept", "Prefer", "Require"], "{phases:?}");
-        let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
+        let took = began.elapsed();
+        zke.patch(&json!({ "tls": { "peer": { "mode": "Require" } } }))?;
+        zke.wait_ready(context.progress, CHANGE_LIMIT)?;
+        let pods = json!(zke.pods()?).to_string();
+        ensure!(
+            !pods.contains("-peer-keys"),
+            "a pod still mounts the former CA"
+        );
+        context.disable_peer_tls()?;
+        context.wait_peer_tls_off()?;
+        let gap = load.longest_gap_since(began);
         let (turns, acknowledged) = (lock.finish()?, load.finish()?);
         check_writes_on_all_pods(context, &acknowledged)?;
         ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-        let mut plain = example.clone();
-        set(&mut plain, "/spec/tls/peer/mode", json!("Disabled"))?;
-        let refusal = zke.kubectl.apply(zke.namespace, &plain).err();
-        let refusal = refusal.context("TLS could be turned off")?.to_string();
-        ensure!(refusal.contains("cannot be turned off"), "{refusal}");
         Ok(format!(
             "on after {took:.0?}; {} writes, all there, longest gap {gap:.2?}; {turns} turns of a lock in sessions that lasted",
             acknowledged.len()

@@ -563,7 +563,11 @@ fn finish(
         !left.contains(origin.set()),
         "{left} are left after\n{printed}"
     );
-    context.zke.wait_ready(context.progress, READY_LIMIT)?;
+    if origin == Origin::Stackable {
+        // The manual's last step replaces the CA of the old servers.
+        context.zke.patch(&json!({ "tls": { "peer": null } }))?;
+    }
+    context.wait_peer_ca(None)?;
     let object = context.zke.get()?;
     let members = object
         .pointer("/status/membership/lines")

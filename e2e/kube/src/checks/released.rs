@@ -1,6 +1,7 @@
 //! Upgrades a released operator to this one, and then its servers, while a client of each ensemble holds a lock and
 //! writes.
 
+pub(super) mod default_peer_tls;
 pub(super) mod rollback;
 
 use std::collections::BTreeMap;
@@ -56,6 +57,7 @@ fn upgrade(context: &CheckContext<'_>, versions: &Versions) -> Result<String> {
             install(json!({ "serverImage": image_value(BROKEN_IMAGE)? }))?;
             broken_image_stops(context, &both)?;
             full.replacing("pods", || minimal.replacing("pods", || install(json!({}))))?;
+            minimal.wait_peer_ca(None)?;
             minimal.wait_healthy(3)?;
             full.wait_healthy(5)?;
             full.wait_condition("BackupHealthy", "True").map(drop)

@@ -82,7 +82,7 @@ fn eventually<T>(
 }
 
 /// Checks `invariant` repeatedly for the time of [`OBSERVATION`].
-fn consistently(
+pub(super) fn consistently(
     progress: &Progress,
     what: &str,
     mut invariant: impl FnMut() -> Result<()>,

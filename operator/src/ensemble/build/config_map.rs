@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 
 pub use self::file_settings::FileSettings;
 use super::volumes::{DATA_DIR, LOG_DIR};
-use super::{Zones, auth, labels, properties, tls};
+use super::{Zones, auth, labels, peer_tls, properties, tls};
 use crate::ensemble::membership::{CLIENT_PORT, Membership, with_client_address};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -59,19 +59,34 @@ pub(super) fn restart_settings(ensemble: &ValidatedEnsemble) -> String {
     lines(settings.filter(|(key, _)| !is_runtime(key)))
 }
 
-/// Returns the settings revision: a hash of the settings that servers reload at runtime.
+/// Returns a hash of the settings that servers reload at runtime.
 ///
-/// The revision is public, and its input includes password digests. It cannot be used to guess passwords, because the
+/// The hash is public, and its input includes password digests. It cannot be used to guess passwords, because the
 /// digest of the operator's random password is hashed too and acts as a secret salt.
-pub fn revision(ensemble: &ValidatedEnsemble) -> String {
+pub(super) fn runtime_hash(ensemble: &ValidatedEnsemble) -> String {
     let settings = settings(ensemble).into_iter();
-    let mut text = lines(settings.filter(|(key, _)| is_runtime(key)));
-    // Hash the rollout phase of peer TLS too, so that a server that reports this hash has provably read the `zoo.cfg`
-    // of that phase (see `plan/peer_tls.rs`). The variant names are hashed, so renaming one changes the hash.
-    if let phase @ (PeerTlsPhase::Accept | PeerTlsPhase::Prefer) = ensemble.tls.peer_phase {
-        push_line(&mut text, &format!("{phase:?}"));
-    }
+    let text = lines(settings.filter(|(key, _)| is_runtime(key)));
     hex::encode(Sha256::digest(text).split_at(REVISION_BYTES).0)
+}
+
+/// Returns the settings revision: the `runtime_hash`, followed by the phase and the signing CA of TLS between servers.
+/// Servers report it, also to a site that cannot connect to them yet.
+pub fn revision(ensemble: &ValidatedEnsemble) -> String {
+    let hash = runtime_hash(ensemble);
+    let (phase, ca) = (
+        ensemble.tls.peer_phase,
+        ensemble.tls.peer_trust.signer.shared_ca(),
+    );
+    match phase == PeerTlsPhase::Disabled {
+        true => hash,
+        false => format!("{hash}-{phase:?}-{ca}"),
+    }
+}
+
+/// Returns the phase of TLS between servers and the id of the signing CA in a revision; `None` if it has no phase.
+pub(in crate::ensemble) fn peer_tls_of_revision(revision: &str) -> Option<(PeerTlsPhase, &str)> {
+    let (phase, ca) = revision.split_once('-')?.1.split_once('-')?;
+    Some((serde_json::from_value(phase.into()).ok()?, ca))
 }
 
 fn is_runtime(key: &str) -> bool {
@@ -110,6 +125,7 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     );
     let admin_port = ADMIN_PORT.to_string();
     settings.extend(tls::settings(ensemble));
+    settings.extend(peer_tls::settings(ensemble));
     settings.extend(auth::settings(ensemble));
     if ensemble.log_storage.is_some() {
         settings.insert("dataLogDir", LOG_DIR);

@@ -25,7 +25,7 @@ use super::servers::ServerGroup;
 use super::volumes::{data_mounts, mount};
 use super::{
     ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
-    labels, tls,
+    labels, peer_tls, tls,
 };
 use crate::ensemble::validate::{SERVER_CONTAINER, ValidatedEnsemble};
 
@@ -243,6 +243,7 @@ fn volumes(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<Volume
     std::iter::once(conf)
         .chain(servers.ephemeral_volume(ensemble))
         .chain(tls::volume(ensemble))
+        .chain(peer_tls::volumes(ensemble))
         .chain(auth::volumes(ensemble))
         .chain(files::volumes(servers.user_template(ensemble)))
         .collect()
@@ -311,8 +312,8 @@ fn container_ports(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Ve
 fn mounts(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<VolumeMount> {
     let mut mounts = data_mounts(ensemble, servers);
     mounts.push(mount(CONF_VOLUME, CONF_DIR, Some(true)));
-    let with_tls = ensemble.tls.is_configured();
-    mounts.extend(with_tls.then(|| mount(tls::TLS_VOLUME, tls::TLS_DIR, Some(true))));
+    mounts.extend(tls::volume(ensemble).map(|v| mount(&v.name, tls::TLS_DIR, Some(true))));
+    mounts.extend(peer_tls::mounts(ensemble));
     mounts.extend(auth::mounts(ensemble));
     mounts.extend(files::mounts(servers.user_template(ensemble)));
     mounts

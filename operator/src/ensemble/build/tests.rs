@@ -65,14 +65,23 @@ autopurge.snapRetainCount=3
 dataDir=/data
 db.autocreate=false
 electionPortBindRetry=0
+fips-mode=false
 initLimit=10
 maxClientCnxns=200
+portUnification=false
 quorate.ensembleId=uid-of-demo
 quorate.members.file=/data/members
 quorate.operatorDigest=DIGEST
 quorate.settings.revision=REVISION
 quorumListenOnAllIPs=true
 reconfigEnabled=true
+ssl.quorum.clientAuth=need
+ssl.quorum.clientHostnameVerification=false
+ssl.quorum.hostnameVerification=true
+ssl.quorum.keyStore.location=/quorate-auth/peer-key
+ssl.quorum.trustStore.location=/quorate-auth/peer-ca
+sslQuorum=true
+sslQuorumReloadCertFiles=true
 standaloneEnabled=false
 syncLimit=5
 tickTime=1000
@@ -442,6 +451,10 @@ fn template_fingerprints_of_the_previous_release_are_unchanged() {
     spread.spread = quorate_crd::Spread::Required;
     let found = [valid(3), valid_with_tls(None), with_settings, spread].map(|mut ensemble| {
         ensemble.operator_digest = "operator:made-up=".to_owned();
+        if ensemble.tls.peer.is_none() {
+            ensemble.tls.peer_phase = quorate_crd::PeerTlsPhase::Disabled;
+            ensemble.tls.awaits_rollout = true;
+        }
         template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default())
     });
     assert_eq!(

@@ -1,7 +1,7 @@
-//! The TLS parts of the generated objects: ports, `zoo.cfg` settings and the certificate volume.
+//! The ports and `zoo.cfg` settings of TLS for clients, and the volume with the ensemble's certificate.
 
 use k8s_openapi::api::core::v1::Volume;
-use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
+use quorate_crd::{ClientTlsMode, ListenerTls};
 
 use super::volumes::secret_volume;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -70,38 +70,15 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     if ensemble.tls.client == ClientTlsMode::Require {
         settings.push(("quorate.plainClientPort", "false"));
     }
-    let peers = match ensemble.tls.peer_phase {
-        PeerTlsPhase::Disabled => None,
-        PeerTlsPhase::Accept => Some(("false", "true")),
-        PeerTlsPhase::Prefer => Some(("true", "true")),
-        PeerTlsPhase::Require => Some(("true", "false")),
-    };
-    if let Some((dials_with_tls, accepts_both)) = peers {
-        settings.extend([
-            ("sslQuorum", dials_with_tls),
-            ("portUnification", accepts_both),
-            ("sslQuorumReloadCertFiles", "true"),
-            ("ssl.quorum.keyStore.location", TLS_DIR),
-            ("ssl.quorum.trustStore.location", TLS_DIR),
-            ("ssl.quorum.clientAuth", "need"),
-            // Verify host names strictly, or any certificate from the CA could impersonate any server. By default,
-            // servers may skip this check for X.509 v1 certificates; `fips-mode=false` and an explicit
-            // `hostnameVerification` each prevent that.
-            ("fips-mode", "false"),
-            ("ssl.quorum.hostnameVerification", "true"),
-            // A pod's IP has no reverse DNS entry before the pod is ready, so a connecting peer's name cannot be
-            // verified.
-            ("ssl.quorum.clientHostnameVerification", "false"),
-        ]);
-    }
     settings
 }
 
-/// Builds the volume with the certificate, key and CA bundle; `None` without TLS.
+/// Builds the volume with the certificate, key and CA bundle; `None` if servers do not use them.
 pub(super) fn volume(ensemble: &ValidatedEnsemble) -> Option<Volume> {
     let keys = mounted_keys(ensemble);
     let volume = || secret_volume(TLS_VOLUME, &ensemble.tls_secret_name(), Some(&keys));
-    ensemble.tls.is_configured().then(volume)
+    let is_used = ensemble.tls.client != ClientTlsMode::Disabled || ensemble.peers_use_tls_secret();
+    is_used.then(volume)
 }
 
 /// Lists the Secret keys to mount; a user-provided Secret may hold others that servers must not see. `ca.crt` is listed

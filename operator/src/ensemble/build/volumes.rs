@@ -35,10 +35,20 @@ pub(super) fn mount(name: &str, path: &str, read_only: Option<bool>) -> VolumeMo
 }
 
 /// Builds a volume with the given `keys` of a Secret, or with all of its keys for `None`.
-pub(super) fn secret_volume(name: &str, secret: &str, keys: Option<&[&str]>) -> Volume {
-    let item = |key: &&str| KeyToPath {
-        key: (*key).to_owned(),
-        path: (*key).to_owned(),
+pub(super) fn secret_volume<'a>(name: &str, secret: &str, keys: Option<&[&'a str]>) -> Volume {
+    let unchanged = |keys: &[&'a str]| keys.iter().map(|key| ((*key).to_owned(), *key)).collect();
+    renaming_secret_volume(name, secret, keys.map(unchanged))
+}
+
+/// Like `secret_volume`, with a file name for each key.
+pub(super) fn renaming_secret_volume(
+    name: &str,
+    secret: &str,
+    files: Option<Vec<(String, &str)>>,
+) -> Volume {
+    let item = |(key, path): (String, &str)| KeyToPath {
+        key,
+        path: path.to_owned(),
         mode: None,
     };
     Volume {
@@ -47,7 +57,7 @@ pub(super) fn secret_volume(name: &str, secret: &str, keys: Option<&[&str]>) -> 
             secret_name: Some(secret.to_owned()),
             // Not world-readable: the server reads the files through the pod's `fsGroup`.
             default_mode: Some(0o440),
-            items: keys.map(|keys| keys.iter().map(item).collect()),
+            items: files.map(|files| files.into_iter().map(item).collect()),
             optional: None,
         }),
         ..Volume::default()

@@ -1,7 +1,7 @@
 //! Derives the `CertificatesValid` condition from the observed certificates. Does no IO.
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{PeerTlsMode, Reason, condition_type};
+use quorate_crd::{Reason, condition_type};
 
 use super::cert_manager::CertManagerState;
 use super::decide::renewal_time;
@@ -230,9 +230,10 @@ fn pending_issuer_reason(secret: &str, request: Option<&CertManagerState>) -> (R
     }
 }
 
-/// Returns a server host name that the certificate does not cover, so peers would reject it; `None` without peer TLS.
+/// Returns a server host name that the certificate does not cover, so peers would reject it; `None` if peers do not
+/// use it.
 fn uncovered_host(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
-    if ensemble.tls.peer == PeerTlsMode::Disabled {
+    if !ensemble.tls.is_for_peers() {
         return None;
     }
     let pods = ensemble.pod_names(ensemble.desired_voter_ids());

@@ -160,7 +160,7 @@ fn request_key(name: &str) -> String {
     format!("Certificate {name}")
 }
 
-async fn get(
+pub(super) async fn get(
     client: &Client,
     ensemble: &ValidatedEnsemble,
     name: &str,
@@ -206,7 +206,7 @@ pub(in crate::ensemble) async fn write(
 }
 
 /// Creates `object` if it has no `resourceVersion`; otherwise applies it conditionally on that version.
-async fn put<K>(
+pub(super) async fn put<K>(
     client: &Client,
     namespace: &str,
     object: &K,

@@ -1,5 +1,7 @@
 //! Creates, renews or requests the CA or certificate that is due.
 
+use quorate_crd::PeerTlsPhase;
+
 use super::{Outcome, events};
 use crate::ensemble::certificates::{self, CertificateAction};
 use crate::ensemble::context::Context;
@@ -45,6 +47,30 @@ async fn issue<M: Members>(
         events::publish_certificate(context, persisted, due).await;
     }
     Ok(())
+}
+
+/// Gives `NAME-peer-keys` the keys that existing and new pods need. Returns false if the API server rejects that.
+pub(super) async fn update_peer_keys<M: Members>(
+    context: &Context<M>,
+    persisted: &PersistedPlan<'_>,
+    outcome: &mut Outcome,
+) -> Result<bool, ReconcileError> {
+    let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
+    let setups = observed.peer_setups().into_iter();
+    let mut trusts: Vec<_> = setups.filter_map(|setup| setup.trust).collect();
+    let has_tls = ensemble.tls.peer_phase != PeerTlsPhase::Disabled;
+    trusts.extend(has_tls.then(|| ensemble.tls.peer_trust.clone()));
+    let Some(data) = observed.peer_keys.due(ensemble, &trusts)? else {
+        return Ok(true);
+    };
+    context.leadership.confirm().await?;
+    let written = observed.peer_keys.write(&context.client, ensemble, data);
+    let Err(error) = written.await else {
+        return Ok(true);
+    };
+    let rejection = Rejection::from_error(error, "Secret", &ensemble.peer_keys_name())?;
+    outcome.rejections.push(rejection);
+    Ok(false)
 }
 
 /// Returns the kind and name of the object that is written for the certificate action `due`.

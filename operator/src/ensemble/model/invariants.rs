@@ -12,7 +12,7 @@ use super::settings::Settings;
 use super::store::{CLAIMS, Object, items, text};
 use super::tap;
 use super::volumes::{gib, requested_gib, voter_of};
-use super::zab::{OLD_BASE, Zab};
+use super::zab::{Kind, Launch, OLD_BASE, Zab};
 use crate::calls::ApiCall;
 use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::plan::{RestartReason, Step};
@@ -364,6 +364,42 @@ impl Cluster {
         }
     }
 
+    /// Checks that a server that starts can connect to all that serve beside those of its site, and that observers and
+    /// voters admit each other. Apache servers count only while they are members.
+    pub(super) fn check_peer_tls(&self, zab: &mut Zab, id: u8) {
+        let leaders = self
+            .pods
+            .values()
+            .filter_map(|pod| zab.leader_of(pod.server_id));
+        let leaders = BTreeSet::from_iter(leaders);
+        let serving = zab.servers.iter().filter(|(other, server)| {
+            let leader = zab
+                .leader_of(**other)
+                .filter(|leader| leaders.contains(leader));
+            let is_member = |leader| {
+                zab.servers[&leader]
+                    .disk
+                    .config
+                    .line_of(**other % OLD_BASE)
+                    .is_some()
+            };
+            leader.is_some_and(|leader| server.kind == Kind::Quorate || is_member(leader))
+        });
+        let mut serving = serving.map(|(other, server)| (other, &server.launch));
+        let own = &zab.servers[&id].launch;
+        let refuses = |a: &Launch, b: &Launch| {
+            a.site == b.site && !a.is_observer && b.is_observer && !a.tls.admits(&b.tls)
+        };
+        let conflict = serving.find(|(_, other)| {
+            !own.tls.connects_to(&other.tls) || refuses(own, other) || refuses(other, own)
+        });
+        if let Some((other, theirs)) = conflict {
+            let (own, theirs) = (&own.tls, &theirs.tls);
+            let why = format!("server {id} with {own:?} cannot connect to {other} with {theirs:?}");
+            zab.journal.fail(why);
+        }
+    }
+
     /// Checks that a server's config names no pod of another ensemble, as the config on a copied volume could.
     pub(super) fn check_peers(&self, zab: &mut Zab, id: u8) {
         let domain = |service: &str| format!(".{service}.{}.svc.cluster.local", self.namespace);
@@ -371,6 +407,7 @@ impl Cluster {
             domain(&format!("{}-peers", self.name)),
             domain(OLD),
             ".example".to_owned(),
+            "0.0.0.0".to_owned(),
         ];
         let mut hosts = zab.servers[&id]
             .disk

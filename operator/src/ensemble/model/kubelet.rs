@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use super::mounts::Mounts;
+use super::peer_tls::PeerTls;
 use super::sets::split_ordinal;
 use super::settings::{REVISION_KEY, Settings, argument};
 use super::store::{Object, items, text};
@@ -72,7 +73,7 @@ impl Pod {
 
     /// Whether the pod belongs to the Apache ZooKeeper StatefulSet that a migration replaces.
     pub(crate) fn is_old(&self) -> bool {
-        (OLD_BASE..OLD_BASE + VOTER_ID_MAX).contains(&self.server_id)
+        !self.is_observer && (OLD_BASE..OLD_BASE + VOTER_ID_MAX).contains(&self.server_id)
     }
 
     fn status(&self, ready_changed: &Value) -> Value {
@@ -177,8 +178,11 @@ impl Cluster {
             is_observer: pod.is_observer,
             compares_configs: settings.get("quorate.site.secretFile").is_some(),
             migrates_to: settings.member_lines("quorate.migration.to."),
+            tls: PeerTls::read(&settings, &pod.mounts)?,
         };
         zab.start(id, launch);
+        zab.server(id).revision = settings.get(REVISION_KEY).map(str::to_owned);
+        self.check_peer_tls(zab, id);
         self.check_peers(zab, id);
         Self::check_client_port(zab, id, &settings);
         (pod.settings, pod.refusal) = (Some(Arc::new(settings)), None);
@@ -203,6 +207,7 @@ impl Cluster {
             settings.check_passwords(&pod.mounts)?;
             zab.reread(pod.server_id, &settings.members());
             if self.take_settings {
+                zab.server(pod.server_id).revision.clone_from(&revision);
                 pod.settings = Some(Arc::new(settings));
             }
             Ok(())

@@ -24,6 +24,7 @@ use self::strangers::Strangers;
 use super::clients::Clients;
 use super::journal::Journal;
 use super::now_s;
+use super::peer_tls::PeerTls;
 use super::tenants::Tenants;
 use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
@@ -107,6 +108,7 @@ pub(crate) struct Launch {
     pub(crate) compares_configs: bool,
     /// The member lines that the config will have once the server's migration is complete; empty if it is not migrating.
     pub(crate) migrates_to: Vec<String>,
+    pub(crate) tls: PeerTls,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,7 +131,9 @@ struct Process {
 pub(crate) struct Server {
     pub(crate) kind: Kind,
     pub(crate) disk: Disk,
-    launch: Launch,
+    /// The revision of the settings that the server has applied, which other sites see.
+    pub(crate) revision: Option<String>,
+    pub(crate) launch: Launch,
     process: Option<Process>,
     /// The id of the leader that the server follows, or its own id if it leads; `None` while it is not serving.
     leader: Option<u8>,
@@ -376,6 +380,12 @@ impl Zab {
         let site = |id: u8| self.servers[&id].launch.site;
         let is_open = |id: u8| !self.isolated.contains(&site(id));
         self.runs(a) && self.runs(b) && (site(a) == site(b) || (is_open(a) && is_open(b)))
+    }
+
+    /// Whether two servers can use each other's peer ports.
+    fn are_linked(&self, a: u8, b: u8) -> bool {
+        let tls = |id: u8| &self.servers[&id].launch.tls;
+        self.are_connected(a, b) && tls(a).connects_to(tls(b))
     }
 
     /// Returns the servers that serve under `leader`, including the leader.

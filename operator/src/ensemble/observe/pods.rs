@@ -11,8 +11,9 @@ use super::ZONE_LABEL;
 use super::changes::changes;
 use super::containers::{self, ContainerProblem, Fault, is_crashing, pod_problem, server};
 use super::outages::{OutageCause, outage_cause};
-use crate::ensemble::build::{ADDRESS_LABELS, CONFIG_ANNOTATION, ConfigFile};
+use crate::ensemble::build::{ADDRESS_LABELS, CONFIG_ANNOTATION, ConfigFile, mounted_trust};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::peer_trust::PeerTrust;
 use crate::members::MemberReport;
 
 /// Describes a pod with `serves_other_ensemble`, after its name.
@@ -69,6 +70,8 @@ pub struct ServerPod {
     pub config_fingerprint: Option<String>,
     /// The ConfigMap key of the `zoo.cfg` that the pod mounts.
     pub config_key: Option<String>,
+    /// The certificate and the CAs that the pod mounts, which it uses between servers unless its phase is `Disabled`.
+    pub peer_trust: Option<PeerTrust>,
     /// Descriptions of how the pod differs from its StatefulSet's current template.
     pub changes: Vec<String>,
     /// Whether the server serves the history of another ensemble.
@@ -194,6 +197,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
         foreign_ensemble_id: running
             .and_then(server)
             .and_then(containers::foreign_ensemble),
+        peer_trust: pod.spec.as_ref().and_then(mounted_trust),
         problem: trouble,
         fault,
         has_restore_container: containers::has_restore_container(pod),

@@ -30,11 +30,14 @@ pub(super) async fn faults(
     let desired = build::serving_templates(ensemble);
     // The desired certificate has its own check, and may not be issued yet.
     let certificate = ensemble.tls.is_on().then(|| ensemble.tls_secret_name());
-    let references: BTreeSet<Reference> = desired
-        .iter()
-        .chain(in_use)
-        .flat_map(build::references)
-        .filter(|r| r.kind != ReferenceKind::Secret || Some(&r.name) != certificate.as_ref())
+    let is_secret = |r: &Reference, name: &str| r.kind == ReferenceKind::Secret && r.name == name;
+    // The operator writes the servers' keys before it applies a template, and repairs them unless it is suspended.
+    let keys = ensemble.peer_keys_name();
+    let desired = desired.iter().flat_map(build::references);
+    let in_use = in_use.into_iter().flat_map(build::references);
+    let references: BTreeSet<Reference> = (desired.filter(|r| !is_secret(r, &keys)))
+        .chain(in_use.filter(|r| ensemble.suspend || !is_secret(r, &keys)))
+        .filter(|r| certificate.as_ref().is_none_or(|name| !is_secret(r, name)))
         .collect();
     let check = async |reference: Reference| -> Result<_, ReconcileError> {
         let data = fetch(client, &ensemble.namespace, &reference).await?;

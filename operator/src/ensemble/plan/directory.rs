@@ -114,6 +114,12 @@ impl Directory {
     pub(super) fn is_external(&self, id: u8) -> bool {
         !self.own_ids.contains(&id) && !self.signed.contains(&id) && self.site_of(id).is_none()
     }
+
+    /// Whether `ensemble` is a site whose recorded membership has a member that belongs to no site.
+    pub(super) fn has_external(&self, ensemble: &ValidatedEnsemble) -> bool {
+        let mut lines = (ensemble.recorded_membership.iter()).flat_map(|m| m.server_lines());
+        ensemble.site.is_some() && lines.any(|line| self.is_external(line.id))
+    }
 }
 
 /// Returns the name of an own server's pod, or the id, host and site of a member elsewhere.

@@ -86,7 +86,7 @@ pub(super) fn plan(
         voter_replicas: ensemble.formation.voters,
         // Keep the current volume sizes: expansion waits until the migration has finished.
         claims: volumes::claims(ensemble, observed),
-        peer_tls: ensemble.tls.peer_phase,
+        tls: ensemble.tls.clone(),
         config_hashes,
         restart_risk: safeguards.restart_risk(&decision),
         is_stopped: false,

@@ -6,6 +6,7 @@ use quorate_crd::Reason;
 use quorate_crd::condition_type::{DEGRADED, DISRUPTION_SAFE, PROGRESSING};
 use quorate_zoo_cfg::UnknownKey;
 
+use super::peer_tls::{self, Pending};
 use super::wording::join_truncated;
 use super::{
     DeletionReason, Quorum, RestartReason, Rollout, SettingsState, Step, classes, config_files,
@@ -246,7 +247,11 @@ fn notice(
 ) -> Option<Finding> {
     if unknown.is_empty() {
         return volumes::oversize(ensemble, observed)
-            .or_else(|| classes::retained(ensemble, observed));
+            .or_else(|| classes::retained(ensemble, observed))
+            .or_else(|| match peer_tls::pending(ensemble, observed)? {
+                Pending::Elsewhere(message) => Some(Finding::new(Reason::PeerTlsWaiting, message)),
+                Pending::Converging(_) => None,
+            });
     }
     let keys = join_truncated(unknown.iter().map(ToString::to_string).collect());
     let message = format!("spec.config: {keys}");

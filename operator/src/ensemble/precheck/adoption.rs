@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use quorate_crd::{
-    ENSEMBLE_LABEL, Formation, ObserverCounts, ObserverZoneStatus, PeerTlsMode, SiteRole,
-    SiteStatus, ZkEnsemble, ZkEnsembleStatus,
+    ENSEMBLE_LABEL, Formation, ObserverCounts, ObserverZoneStatus, SiteRole, SiteStatus,
+    ZkEnsemble, ZkEnsembleStatus,
 };
 
 use crate::ensemble::membership::Membership;
@@ -127,7 +127,9 @@ pub(super) fn rebuilt_status(
     let newest = observed.newest_record();
     // Some decisions bind only existing servers. Without any, a recreated ensemble follows its spec.
     let running = newest.as_ref().filter(|_| !observed.is_new());
-    let has_tls_peers = ensemble.site.is_some() && ensemble.tls.peer == PeerTlsMode::Require;
+    // A site shares its phase of TLS with other members, and the spec of a finished migration would begin without TLS.
+    let keeps_phase =
+        ensemble.site.is_some() || (ensemble.migration.is_some() && members.is_some());
     let record = newest.clone().unwrap_or_default();
     let old_set = ensemble.migration.as_ref().map(|spec| &spec.set);
     let migration = record.migration.filter(|migration| {
@@ -151,10 +153,8 @@ pub(super) fn rebuilt_status(
     ZkEnsembleStatus {
         ensemble_id: Some(ensemble_id),
         assigned_ids: running.map_or(ensemble.assigned_ids, |record| record.assigned_ids),
-        peer_tls: (record
-            .peer_tls
-            .filter(|_| running.is_some() || has_tls_peers))
-        .or(Some(ensemble.tls.peer_phase)),
+        peer_tls: (record.peer_tls.filter(|_| running.is_some() || keeps_phase))
+            .or(Some(ensemble.tls.peer_phase)),
         formation: Some(Formation {
             voters: initial_voters.unwrap_or(ensemble.formation.voters),
             complete: members.is_some(),

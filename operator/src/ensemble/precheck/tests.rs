@@ -301,7 +301,7 @@ fn tls_phase_and_assigned_ids_are_restored_from_volumes_only_if_servers_run() {
     let stopped = adopt(new(3), &observed).unwrap();
     assert_eq!(
         (stopped.tls.peer_phase, stopped.assigned_ids),
-        (PeerTlsPhase::Disabled, false)
+        (PeerTlsPhase::Require, false)
     );
     assert_eq!(stopped.recovery.unwrap().request, "done");
     observed.voters = healthy(&valid(3), 1).voters;

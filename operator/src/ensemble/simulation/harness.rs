@@ -5,9 +5,11 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use quorate_crd::ZkEnsembleSpec;
+use quorate_crd::{PeerTlsMode, ZkEnsembleSpec};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
@@ -16,6 +18,7 @@ use super::two_operators::Operator;
 use crate::ensemble::model::api::client;
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
+use crate::ensemble::model::store::text;
 use crate::ensemble::model::tap::{Pause, Planned, Tap};
 use crate::ensemble::model::{NAMESPACE, World};
 use crate::ensemble::{lag_poll, reconcile, tenant};
@@ -116,6 +119,23 @@ impl Site {
                     });
             }
         });
+    }
+
+    /// Sets `tls.peer.mode` in the manifest.
+    pub(crate) fn set_peer_tls(&mut self, mode: Option<PeerTlsMode>) {
+        self.manifest.tls.get_or_insert_default().peer.mode = mode;
+    }
+
+    /// Returns `status.peerTls`.
+    pub(crate) fn peer_phase(&self) -> String {
+        text(self.world.cluster().ensemble(), "/status/peerTls").to_owned()
+    }
+
+    /// Replaces the password in the site's Secret.
+    pub(crate) fn set_password(&self, password: &str) {
+        let data = json!({"password": STANDARD.encode(password)});
+        let mut cluster = self.world.cluster();
+        (cluster.store).change("secrets", "sites-quorate-files", |s| s["data"] = data);
     }
 
     /// Kills the site's operator. The next reconcile starts a new process.
@@ -333,6 +353,15 @@ impl Harness {
             }
         }
         format!("{text}\n{failure}")
+    }
+
+    /// Returns the CA if all running servers require TLS between them, and use and trust only that CA.
+    pub(crate) fn sole_peer_ca(&self) -> Option<Vec<u8>> {
+        let zab = self.zab();
+        let running = zab.servers.iter().filter(|(id, _)| zab.runs(**id));
+        let mut cas = running.map(|(_, server)| server.launch.tls.sole_ca());
+        let first = cas.next()??;
+        cas.all(|ca| ca == Some(first)).then(|| first.clone())
     }
 
     pub(crate) fn voters(&self) -> Vec<u8> {

@@ -134,7 +134,7 @@ fn invalid_spec_keeps_the_known_members_and_sets_degraded() {
     };
     assert_eq!(of_certificates(&object), None);
     let mode = quorate_crd::ClientTlsMode::Allow;
-    object.spec.tls = Some(tls(mode, Default::default(), None));
+    object.spec.tls = Some(tls(mode, quorate_crd::PeerTlsMode::Disabled, None));
     assert_eq!(of_certificates(&object).as_deref(), Some("Unknown"));
 }
 

@@ -182,7 +182,7 @@ fn opening_of_ensemble(usage: &TenantUsage) -> Option<(&'static str, String)> {
         by_owner(
             "PeerPortsOpen",
             "any pod can join the ensemble as a server",
-            "set spec.tls.peer.mode to Require",
+            "remove spec.tls.peer, restart the ensemble, and wait until its status.peerTls is Require",
         )
     } else if let Some(admin) = &usage.tree_admin {
         let cause = format!(

@@ -235,7 +235,7 @@ mod tests {
         let mut tls = TlsSpec {
             client: ClientTlsMode::Allow,
             source: CertificateSource::Issuer(issuer()),
-            ..TlsSpec::default()
+            ..crate::fixtures::valid(3).tls
         };
         let forbidden = rules.check(&tls, std::slice::from_ref(&listener));
         // The rules do not apply to the operator's own CA, which is trusted only for this ensemble.

@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn invalid_listener_is_rejected_with_the_reason() {
-        let off = TlsSpec::default();
+        let off = crate::fixtures::valid(3).tls;
         let named = |name: &str| Listener {
             name: name.to_owned(),
             ..listener()

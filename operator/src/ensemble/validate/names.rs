@@ -21,6 +21,9 @@ pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
 /// Name of the init container that restores a backup.
 pub(in crate::ensemble) const RESTORE_CONTAINER: &str = "restore";
 
+/// The end of the name of the Secret with the operator's certificates for TLS between servers.
+pub(in crate::ensemble) const PEER_KEYS_SUFFIX: &str = "-peer-keys";
+
 impl ValidatedEnsemble {
     /// `NAMESPACE/NAME`, which distinguishes the ensemble from its copies.
     pub fn home(&self) -> String {
@@ -230,6 +233,11 @@ impl ValidatedEnsemble {
     /// Name of the Secret with the CA that the operator signs with: the sites' shared one, or the ensemble's own.
     pub fn authority_secret_name(&self) -> String {
         (self.shared_ca()).map_or_else(|| format!("{}-ca", self.name), str::to_owned)
+    }
+
+    /// Name of the Secret with the operator's certificates and CAs for TLS between servers.
+    pub fn peer_keys_name(&self) -> String {
+        format!("{}{PEER_KEYS_SUFFIX}", self.name)
     }
 
     /// Name of the ConfigMap with `zoo.cfg`.

@@ -8,13 +8,12 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_admin::site::SiteRecord;
 use quorate_crd::{
-    ExportGroup, ExternalRole, ExternalServers, FILES_SUFFIX, FOUND_ANNOTATION, PeerTlsMode,
-    PeerTlsPhase, PodServices, SITE_ID_COUNT, Site, SiteRole, ZkEnsemble, ZkEnsembleSpec,
-    condition_type,
+    ExportGroup, ExternalRole, ExternalServers, FILES_SUFFIX, FOUND_ANNOTATION, PeerTlsPhase,
+    PodServices, SITE_ID_COUNT, Site, SiteRole, ZkEnsemble, ZkEnsembleSpec, condition_type,
 };
 
 use super::observers::{ID_BLOCK_LEN, ObserverGroup};
-use super::tls::{CertificateSource, TlsSpec};
+use super::tls::CertificateSource;
 use super::{
     InvalidSpec, LABEL_LEN_MAX, ValidatedEnsemble, is_dns_label, is_host_name, is_object_name,
 };
@@ -117,14 +116,14 @@ impl ValidatedEnsemble {
             ));
         }
         let phase = object.status.as_ref().and_then(|status| status.peer_tls);
-        if self.tls.peer == PeerTlsMode::Require
+        if self.tls.is_for_peers()
             && phase.unwrap_or_default() == PeerTlsPhase::Disabled
             && self.tls.source == CertificateSource::Operator
             && self.shared_ca().is_none()
         {
             return Err(InvalidSpec::SiteConflict(
-                "TLS between servers without a shared CA; set site.caSecretName to a copy of another site's Secret \
-                 NAME-ca, or create the site with tls.secretName or tls.issuerRef",
+                "tls.peer.mode Require without a shared CA; remove tls.peer, set site.caSecretName to a copy of another \
+                 site's Secret NAME-ca, or set tls.secretName or tls.issuerRef",
             ));
         }
         Ok(())
@@ -148,8 +147,9 @@ impl ValidatedEnsemble {
             other_ids: observers.chain(backup).collect(),
             votes: site.is_none_or(|site| site.role == SiteRole::Voter),
             prefer_leader: site.is_some_and(|site| site.prefer_leader),
-            // The planner fills this in from the servers' reports.
+            // The planner fills these two in from the observed servers.
             peer_tls_phases: 0,
+            peer_cas: None,
             has_client_port: true,
         }
     }
@@ -254,7 +254,7 @@ fn read_external(
 
 /// Rechecks the CRD's rules that relate the site to other fields. `site_rules.rs` of the CRD gives their reasons.
 fn check_conflicts(site: &Site, spec: &ZkEnsembleSpec) -> Result<(), InvalidSpec> {
-    let tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
+    let source = spec.tls.as_ref().map(CertificateSource::from);
     let policy = spec.network_policy.as_ref().filter(|policy| policy.enabled);
     let users = spec
         .auth
@@ -262,7 +262,8 @@ fn check_conflicts(site: &Site, spec: &ZkEnsembleSpec) -> Result<(), InvalidSpec
         .and_then(|a| a.users_secret_name.as_ref());
     let conflicts = [
         (
-            site.ca_secret_name.is_some() && tls.source != CertificateSource::Operator,
+            site.ca_secret_name.is_some()
+                && source.unwrap_or_default() != CertificateSource::Operator,
             "two sources of certificates; keep one of site.caSecretName, tls.secretName and tls.issuerRef",
         ),
         (

@@ -1,5 +1,7 @@
 //! Tests the operator's validation of the spec, and its parsing of the records in the status.
 
+use quorate_crd::PeerTlsMode;
+
 use super::permission::Permission;
 use super::*;
 use crate::fixtures::{defaults, ensemble};

@@ -1,8 +1,10 @@
 //! Validates `spec.tls`: the TLS modes and the source of the server certificate.
 
-use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, PeerTlsPhase, Tls};
+use kube::ResourceExt;
+use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, PeerTlsPhase, Tls, ZkEnsemble};
 
 use super::InvalidSpec;
+use super::peer_trust::{PeerTrust, Signer};
 
 /// Maximum length of a Secret's name.
 const SECRET_NAME_LEN_MAX: usize = 253;
@@ -16,17 +18,20 @@ pub const KEY: &str = "tls.key";
 /// The Secret field with the bundle of trusted CAs, which clients also need.
 pub const CA_BUNDLE: &str = "ca.crt";
 
-/// The validated `spec.tls`, with the current phase of a peer TLS transition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The validated `spec.tls`, with the current state of TLS between servers. `plan/peer_tls.rs` changes that state.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSpec {
     /// The TLS mode for client connections.
     pub client: ClientTlsMode,
-    /// The desired TLS mode for connections between servers.
-    pub peer: PeerTlsMode,
-    /// The phase that servers are currently configured for, during the stepwise transition to the desired peer TLS
-    /// mode.
+    /// The desired TLS mode for connections between servers; `None` for TLS with a CA that signs only servers.
+    pub peer: Option<PeerTlsMode>,
+    /// The phase that servers are currently configured for.
     pub peer_phase: PeerTlsPhase,
-    /// The source of the server certificate.
+    /// The certificate and the CAs that servers are configured for, unless the phase is `Disabled`.
+    pub peer_trust: PeerTrust,
+    /// Whether the spec still yields the pods of an operator of 0.4.0, which new defaults alone must not restart.
+    pub awaits_rollout: bool,
+    /// The source of the ensemble's certificate.
     pub source: CertificateSource,
 }
 
@@ -43,14 +48,41 @@ pub enum CertificateSource {
 }
 
 impl TlsSpec {
-    /// Whether the ensemble needs a certificate: TLS is either in use or desired.
-    pub fn is_on(&self) -> bool {
-        self.is_configured() || self.peer != PeerTlsMode::Disabled
+    /// Reads `spec.tls`. Without a recorded phase, the ensemble is new and starts in its last one.
+    pub fn read(object: &ZkEnsemble) -> Self {
+        let tls = object.spec.tls.clone().unwrap_or_default();
+        let bootstrap = object.spec.bootstrap.as_ref();
+        let migrates = bootstrap.is_some_and(|bootstrap| bootstrap.from_ensemble.is_some());
+        let first_phase = match tls.peer.mode {
+            Some(mode) => mode.into(),
+            None if migrates => PeerTlsPhase::Disabled,
+            None => PeerTlsPhase::Require,
+        };
+        let signer = match tls.peer.mode {
+            Some(PeerTlsMode::Require) => {
+                Signer::Provided(tls.certificate_secret_name(&object.name_any()))
+            }
+            Some(PeerTlsMode::Disabled) | None => Signer::local(),
+        };
+        let recorded = object.status.as_ref().and_then(|status| status.peer_tls);
+        Self {
+            client: tls.client.mode,
+            peer: tls.peer.mode,
+            peer_phase: recorded.unwrap_or(first_phase),
+            peer_trust: signer.into(),
+            awaits_rollout: false,
+            source: CertificateSource::from(&tls),
+        }
     }
 
-    /// Whether the servers' current settings enable TLS for clients or peers.
-    pub fn is_configured(&self) -> bool {
-        self.client != ClientTlsMode::Disabled || self.peer_phase != PeerTlsPhase::Disabled
+    /// Whether the spec needs the ensemble's certificate, for clients or between servers.
+    pub fn is_on(&self) -> bool {
+        self.client != ClientTlsMode::Disabled || self.is_for_peers()
+    }
+
+    /// Whether servers are meant to use the ensemble's certificate between them.
+    pub fn is_for_peers(&self) -> bool {
+        self.peer == Some(PeerTlsMode::Require)
     }
 
     /// Returns the cert-manager issuer, if the certificate comes from one.
@@ -62,18 +94,12 @@ impl TlsSpec {
     }
 }
 
-impl From<&Tls> for TlsSpec {
+impl From<&Tls> for CertificateSource {
     fn from(tls: &Tls) -> Self {
-        let source = match (&tls.secret_name, &tls.issuer_ref) {
-            (Some(name), _) => CertificateSource::Secret(name.clone()),
-            (None, Some(issuer)) => CertificateSource::Issuer(issuer.clone()),
-            (None, None) => CertificateSource::Operator,
-        };
-        Self {
-            client: tls.client.mode,
-            peer: tls.peer.mode,
-            peer_phase: tls.peer.mode.into(),
-            source,
+        match (&tls.secret_name, &tls.issuer_ref) {
+            (Some(name), _) => Self::Secret(name.clone()),
+            (None, Some(issuer)) => Self::Issuer(issuer.clone()),
+            (None, None) => Self::Operator,
         }
     }
 }

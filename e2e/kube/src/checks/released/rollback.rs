@@ -1,7 +1,8 @@
 //! Upgrades from the last release with the manual's command, and rolls back with the steps in `CHANGELOG.md`, under write load.
 //!
-//! One ensemble has the chart's default image, TLS, two tenants and a backup. A second ensemble sets `spec.image`. No session,
-//! lock or acknowledged write may be lost, and every server must serve clients after each step.
+//! One ensemble has the chart's default image, TLS, two tenants and a backup. A second ensemble sets `spec.image`, and has TLS
+//! only for clients, so the release has stored `tls.peer.mode: Disabled` in it. No session, lock or acknowledged write may be
+//! lost, and every server must serve clients after each step.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -63,6 +64,11 @@ impl<'a> Ensembles<'a> {
     ) -> Result<Self> {
         let mut manifest = with_name(&pinned.zke, VOTERS.into())?;
         set(&mut manifest, "/spec/image", json!(image))?;
+        set(
+            &mut manifest,
+            "/spec/tls",
+            json!({ "client": { "mode": "Allow" } }),
+        )?;
         pinned.apply_ready(&manifest)?;
 
         create_volume(full)?;
@@ -105,9 +111,13 @@ impl<'a> Ensembles<'a> {
 
         install::upgrade_images(kubectl, &new.operator, &new.server)?;
         self.wait_reconciled("1h")?;
-        self.pinned.zke.patch(&json!({ "image": new.server }))?;
+        let upgraded = json!({ "image": new.server, "tls": { "peer": null } });
+        self.pinned.zke.patch(&upgraded)?;
+        self.pinned.wait_peer_ca(None)?;
         self.check("the upgrade", &new.server)?;
 
+        self.pinned.disable_peer_tls()?;
+        self.pinned.wait_peer_tls_off()?;
         install::upgrade_images(kubectl, &new.operator, &old.server)?;
         self.wait_reconciled("2h")?;
         self.pinned.zke.patch(&json!({ "image": old.server }))?;
@@ -187,14 +197,14 @@ impl<'a> Ensembles<'a> {
     }
 }
 
-fn voters(context: &CheckContext<'_>) -> Result<Vec<Value>> {
+pub(super) fn voters(context: &CheckContext<'_>) -> Result<Vec<Value>> {
     let mut pods = context.zke.pods()?;
     pods.retain(|pod| role(pod) == Some("voter"));
     Ok(pods)
 }
 
 /// Waits until the backup has all writes so far, and is reported as healthy.
-fn back_up(context: &CheckContext<'_>) -> Result<()> {
+pub(super) fn back_up(context: &CheckContext<'_>) -> Result<()> {
     wait_for("a backup", UPLOADED_LIMIT, || {
         plugin(context, &["backup", context.zke.name])
     })?;

@@ -75,8 +75,9 @@ fn move_in_and_back(
     clients.write_through(apache.find("follower")?.address)?;
 
     site.apply(&site.manifest("Standby", &apache.hosts())?)?;
-    site.wait_ready()?;
+    site.context().wait_peer_tls_off()?;
     site.wait_voters(&old)?;
+    site.wait_condition("Degraded", "False", Some("PeerTlsWaiting"), &["external"])?;
     clients.write_through(site.address)?;
     match settings.reconfig_enabled {
         true => block_and_open_a_port(site, apache)?,
@@ -109,7 +110,9 @@ fn block_and_open_a_port(site: &Site<'_>, apache: &ApacheEnsemble<'_>) -> Result
     site.wait_condition(MOVABLE, "True", None, &[])?;
     let follower = apache.find("follower")?;
     let _blocked = FirewallRule::block_port(&follower.node, ELECTION_PORT)?;
-    let named = [follower.host.as_str(), &ELECTION_PORT.to_string()];
+    // Each server reuses its test for a while, so wait for that of the server whose vote is next.
+    let first = format!("{} and", site.pod_names().first().context("no pod")?);
+    let named = [first.as_str(), &follower.host, &ELECTION_PORT.to_string()];
     site.wait_condition(MOVABLE, "False", Some("Unreachable"), &named)?;
     site.set_role("Voter")?;
     check_no_vote_moves(site, apache)

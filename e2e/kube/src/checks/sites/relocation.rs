@@ -65,11 +65,12 @@ fn relocate(old: &Site<'_>, new: &Site<'_>) -> Result<String> {
     clients.finish(&[new], &[])
 }
 
-/// Turns the ensemble into a site by adding `spec.site`, and waits for the resulting rolling restart. Returns its manifest with the
+/// Turns the ensemble into a site by adding `spec.site`, and waits for the resulting rolling restarts. Returns its manifest with the
 /// `quorate.dev/found` annotation, as a cluster backup might store it. That annotation holds a UID, and permits only the
 /// `ZkEnsemble` with that UID to bootstrap a new ensemble.
 fn become_site(old: &Site<'_>) -> Result<Value> {
     let context = old.context();
+    let own_ca = context.wait_peer_ca(None)?;
     let before = uids(&context.zke.pods()?);
     let mut manifest = old.manifest("Voter", &[])?;
     old.apply(&manifest)?;
@@ -78,6 +79,7 @@ fn become_site(old: &Site<'_>) -> Result<Value> {
         ensure!(left == 0, "{left} to go");
         Ok(())
     })?;
+    context.wait_peer_ca(Some(&own_ca))?;
     old.wait_voters(&ids_of(&[old]))?;
     old.wait_ready()?;
     let found = json!({ "quorate.dev/found": uid(&context.zke.get()?) });

@@ -23,6 +23,15 @@ pub(super) const ENSEMBLE: &str = "orders";
 /// The Secret with the password that the sites share.
 const SECRET: &str = "sites-quorate-files";
 
+fn secret(password: &str) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": { "name": SECRET },
+        "stringData": { "password": password },
+    })
+}
+
 /// One site of a multi-site ensemble, with its own namespace and node. Dropping it deletes the namespace.
 pub(super) struct Site<'a> {
     cluster: &'a CheckContext<'a>,
@@ -55,13 +64,10 @@ impl<'a> Site<'a> {
             "--timeout=3m",
         ])?;
         kubectl.ensure_namespace(&namespace)?;
-        let secret = json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": { "name": SECRET },
-            "stringData": { "password": "the-password-that-all-sites-of-the-tests-share" },
-        });
-        kubectl.apply(&namespace, &secret)?;
+        kubectl.apply(
+            &namespace,
+            &secret("the-password-that-all-sites-of-the-tests-share"),
+        )?;
         Ok(Self {
             address: node_port(kubectl, &namespace, &node, false)?,
             cluster,
@@ -163,6 +169,10 @@ impl<'a> Site<'a> {
         let patch = json!({ "spec": { "site": change } }).to_string();
         self.run(&["patch", "zke", ENSEMBLE, "--type=merge", "--patch", &patch])
             .map(drop)
+    }
+
+    pub(super) fn set_password(&self, password: &str) -> Result<()> {
+        self.apply(&secret(password))
     }
 
     pub(super) fn set_role(&self, role: &str) -> Result<()> {

@@ -1,7 +1,8 @@
 //! Upgrades a primary and a standby site from the last release with the manual's commands, and rolls them back. Both sites
-//! have TLS and a backup, and the primary has two tenants. No session, lock or acknowledged write may be lost, the tenants
-//! must stay confined, and the backup must restore in the end.
+//! have a backup, and the primary has two tenants. No session, lock or acknowledged write may be lost, the tenants must stay
+//! confined, and the backup must restore in the end.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -22,7 +23,7 @@ use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
 use crate::checks::validation::set;
 use crate::checks::versions::{Versions, with_release};
 use crate::checks::{CheckContext, backups};
-use crate::install;
+use crate::{connect, install};
 
 /// The Secret with a site's certificate.
 const CERTIFICATE: &str = "site-certificate";
@@ -36,17 +37,28 @@ const LIFETIME: Duration = Duration::from_hours(24 * 365);
 struct Sites<'a> {
     primary: &'a Site<'a>,
     standby: &'a Site<'a>,
-    authority: Authority,
+    /// The CA of the sites' certificates; `None` if the manifests have no `tls`.
+    authority: Option<Authority>,
     clients: Workload,
     tenants: Neighbours,
 }
 
+/// Upgrades sites that use provided certificates for clients and between servers.
 pub(in crate::checks) fn from_last_release_and_back(context: &CheckContext<'_>) -> Result<String> {
+    run(context, Some(Authority::new("authority of the tests")))
+}
+
+/// Upgrades sites without `tls`. They get TLS between their servers, and then a new password.
+pub(in crate::checks) fn with_default_peer_tls(context: &CheckContext<'_>) -> Result<String> {
+    run(context, None)
+}
+
+fn run(context: &CheckContext<'_>, authority: Option<Authority>) -> Result<String> {
     with_release(context, |versions| {
         on_host(context, || {
             let east = Site::prepare(context, "east", 1..=3, 2)?;
             let west = Site::prepare(context, "west", 9..=11, 3)?;
-            let sites = Sites::create(&east, &west);
+            let sites = Sites::create(&east, &west, authority);
             let outcome = sites.and_then(|sites| sites.run(context, versions));
             explain(&[&east, &west], outcome)
         })
@@ -54,18 +66,23 @@ pub(in crate::checks) fn from_last_release_and_back(context: &CheckContext<'_>) 
 }
 
 impl<'a> Sites<'a> {
-    fn create(primary: &'a Site<'a>, standby: &'a Site<'a>) -> Result<Self> {
-        let authority = Authority::new("authority of the tests");
+    fn create(
+        primary: &'a Site<'a>,
+        standby: &'a Site<'a>,
+        authority: Option<Authority>,
+    ) -> Result<Self> {
         for (site, role, other) in [(primary, "Voter", standby), (standby, "Standby", primary)] {
-            let service = format!("{ENSEMBLE}-client.{}.svc", site.namespace);
-            let names = vec![site.host("*"), service];
-            site.apply(&authority.secret(CERTIFICATE, names, Duration::ZERO, LIFETIME))?;
             backups::create_volume(&site.context())?;
             let mut manifest = site.manifest(role, &other.hosts())?;
-            let tls = json!({
-                "client": { "mode": "Allow" }, "peer": { "mode": "Require" }, "secretName": CERTIFICATE,
-            });
-            set(&mut manifest, "/spec/tls", tls)?;
+            if let Some(authority) = &authority {
+                let service = format!("{ENSEMBLE}-client.{}.svc", site.namespace);
+                let names = vec![site.host("*"), service];
+                site.apply(&authority.secret(CERTIFICATE, names, Duration::ZERO, LIFETIME))?;
+                let tls = json!({
+                    "client": { "mode": "Allow" }, "peer": { "mode": "Require" }, "secretName": CERTIFICATE,
+                });
+                set(&mut manifest, "/spec/tls", tls)?;
+            }
             set(&mut manifest, "/spec/backup", backups::on_volume(FOLDER))?;
             site.apply(&manifest)?;
         }
@@ -113,6 +130,9 @@ impl<'a> Sites<'a> {
         standby.context().zke.patch(&json!({ "image": new }))?;
         self.check("the new standby", [old, new])?;
         install::upgrade_images(kubectl, &versions.new.operator, new)?;
+        if self.authority.is_none() {
+            return self.change_password_and_roll_back(context, versions, revision);
+        }
         self.check("the upgrade", [new, new])?;
 
         // Roll back the servers first.
@@ -122,6 +142,48 @@ impl<'a> Sites<'a> {
         self.wait_reconciled(context, "2h")?;
         self.check("the old primary", [old, new])?;
         standby.context().zke.patch(&json!({ "image": null }))?;
+        self.check("the rollback", [old, old])
+    }
+
+    /// Waits for the default TLS between servers, changes its CA through the password, and turns it off for the rollback.
+    fn change_password_and_roll_back(
+        &self,
+        context: &CheckContext<'_>,
+        versions: &Versions,
+        revision: u64,
+    ) -> Result<()> {
+        let (old, new) = (versions.old.server.as_str(), versions.new.server.as_str());
+        let (kubectl, sites) = (context.zke.kubectl, [self.primary, self.standby]);
+        let shared_ca = |former| {
+            let ca = self.primary.context().wait_peer_ca(former)?;
+            let other = self.standby.context().wait_peer_ca(former)?;
+            ensure!(ca == other, "the sites trust {ca} and {other}");
+            Ok(ca)
+        };
+        let first = shared_ca(None)?;
+        self.check("the upgrade", [new, new])?;
+        for site in sites {
+            site.set_password("the-second-password-of-the-sites-of-the-tests")?;
+        }
+        shared_ca(Some(&first))?;
+        self.check("the new password", [new, new])?;
+
+        sites
+            .iter()
+            .try_for_each(|site| site.context().disable_peer_tls())?;
+        sites
+            .iter()
+            .try_for_each(|site| site.context().wait_peer_tls_off())?;
+        install::upgrade_images(kubectl, &versions.new.operator, old)?;
+        self.standby
+            .context()
+            .zke
+            .patch(&json!({ "image": null }))?;
+        self.check("the old servers", [old, old])?;
+        // The released operator restarts the servers once more, for a setting that it does not know.
+        let roll_back = || install::roll_back(kubectl, revision);
+        let [primary, standby] = sites.map(Site::context);
+        primary.replacing("pods", || standby.replacing("pods", roll_back))?;
         self.check("the rollback", [old, old])
     }
 
@@ -167,20 +229,17 @@ impl<'a> Sites<'a> {
         check().with_context(|| format!("with {step}"))
     }
 
-    /// Checks that each server's config has the primary's voters, and that it enforces the tenants' ACLs and quotas over TLS.
+    /// Checks that each server's config has the primary's voters, and that it enforces the tenants' ACLs and quotas, over TLS if
+    /// it has that.
     fn check_servers(&self, site: &Site<'_>) -> Result<()> {
-        let trusted = client_trusting(&self.authority.pem)?;
-        for (pod, mut address, admin) in site.context().pods()? {
+        let trusted = self.authority.as_ref().map(|ca| client_trusting(&ca.pem));
+        let trusted = trusted.transpose()?;
+        for (pod, address, admin) in site.context().pods()? {
             check_serves_with(admin::status(admin)?, &ids_of(&[self.primary]))?;
-            address.set_port(SECURE_PORT);
-            let host = site.host(&pod);
-            let open = || {
-                Ok(Client::connect_tls(
-                    address,
-                    SESSION,
-                    trusted.clone(),
-                    &host,
-                )?)
+            let (host, secure) = (site.host(&pod), SocketAddr::new(address.ip(), SECURE_PORT));
+            let open = || match trusted.clone() {
+                Some(trusted) => Ok(Client::connect_tls(secure, SESSION, trusted, &host)?),
+                None => connect::client(address),
             };
             self.tenants.check_confined(open).context(pod)?;
         }

@@ -48,6 +48,7 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
     let figures = with_application(owner, &previous, || {
         with_application(owner, of_sasl, || {
             owner.replacing("pods", || versions.install_current(owner, &json!({})))?;
+            owner.wait_peer_ca(None)?;
             owner.wait_healthy(3)?;
             check_logins()?;
             digest.client_with(&previous).map(drop)

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cel_rules::validate_cel_update;
-use crate::fixtures::{ensemble, issuer, listener, tls};
+use crate::fixtures::{ensemble, issuer, listener, site_spec, tls};
 use crate::{ClientTlsMode, IssuerRef, Listener, ListenerTls, ListenerType, PeerTlsMode};
 
 #[test]
@@ -20,7 +20,7 @@ fn invalid_reserved_or_unused_tls_secret_name_is_rejected() {
         None,
     );
     create(Client::Disabled, Peer::Require, Some("given"), None);
-    let without_effect = Some("have no effect while client.mode and peer.mode are Disabled");
+    let without_effect = Some("have no effect unless client.mode");
     create(
         Client::Disabled,
         Peer::Disabled,
@@ -42,76 +42,52 @@ fn invalid_reserved_or_unused_tls_secret_name_is_rejected() {
 }
 
 #[test]
-fn peer_tls_settings_are_immutable_until_the_status_has_a_phase() {
-    use {ClientTlsMode as Client, PeerTlsMode as Peer};
-    let update = |old: Option<Tls>, new: Option<Tls>, expected| {
-        let object = |tls| {
-            let mut object = ensemble(3);
-            object.spec.tls = tls;
-            object
-        };
-        let found = validate_cel_update(&object(new), &object(old));
-        check(found.map_err(|errors| errors.to_string()), expected);
-    };
-    let with = |client, peer, secret: Option<&str>| Some(tls(client, peer, secret));
-    let allow = || with(Client::Allow, Peer::Disabled, None);
-    update(None, allow(), None);
-    update(
-        allow(),
-        with(Client::Require, Peer::Disabled, Some("given")),
-        None,
-    );
-    update(allow(), None, None);
-    let peers = || with(Client::Disabled, Peer::Require, None);
-    update(peers(), with(Client::Require, Peer::Require, None), None);
-    let fixed = Some("tls.peer.mode cannot be changed");
-    update(None, peers(), fixed);
-    update(peers(), None, fixed);
-    update(peers(), allow(), fixed);
-    let given = |secret| with(Client::Disabled, Peer::Require, Some(secret));
-    let kept =
-        Some("tls.secretName and tls.issuerRef cannot be changed while peer.mode is Require");
-    update(given("a"), given("a"), None);
-    update(given("a"), given("b"), kept);
-    update(peers(), given("a"), kept);
-    update(given("a"), peers(), kept);
-    let signed = |name: &str| {
-        peers().map(|tls| Tls {
+fn peer_tls_settings_can_change_in_any_phase_except_the_certificate_source_of_a_site() {
+    use crate::PeerTlsPhase::{Accept, Disabled, Prefer, Require};
+    let with = |peer, secret| Some(tls(ClientTlsMode::Allow, peer, secret));
+    let given = |secret| with(PeerTlsMode::Require, Some(secret));
+    let signed = |name| {
+        with(PeerTlsMode::Require, None).map(|tls| Tls {
             issuer_ref: Some(named_issuer(name)),
             ..tls
         })
     };
-    update(signed("a"), signed("a"), None);
-    update(signed("a"), signed("b"), kept);
-    update(signed("a"), peers(), kept);
-    update(given("a"), signed("a"), kept);
+    for (old, new, changes_source) in [
+        (None, given("a"), false),
+        (given("a"), None, false),
+        (given("a"), with(PeerTlsMode::Disabled, Some("b")), false),
+        (given("a"), given("a"), false),
+        (signed("a"), signed("a"), false),
+        (given("a"), given("b"), true),
+        (given("a"), signed("a"), true),
+        (signed("a"), signed("b"), true),
+    ] {
+        for (phase, is_site) in [Disabled, Accept, Prefer, Require]
+            .map(|p| [(p, false), (p, true)])
+            .concat()
+        {
+            let mut before = ensemble(3);
+            before.status.as_mut().unwrap().peer_tls = Some(phase);
+            before.spec.site = is_site.then(|| site_spec(1));
+            let mut after = before.clone();
+            (before.spec.tls, after.spec.tls) = (old.clone(), new.clone());
+            let found = validate_cel_update(&after, &before);
+            let is_refused = changes_source && is_site && phase != Disabled;
+            let expected = is_refused.then_some("both CAs in ca.crt");
+            check(found.map_err(|errors| errors.to_string()), expected);
+        }
+    }
 }
 
 #[test]
-fn peer_tls_settings_can_change_only_in_phase_disabled() {
-    use crate::PeerTlsPhase::{Accept, Disabled, Prefer, Require};
-    let given = |secret| {
-        Some(tls(
-            ClientTlsMode::Allow,
-            PeerTlsMode::Require,
-            Some(secret),
-        ))
-    };
-    for (old, new, phase, expected) in [
-        (None, given("a"), Disabled, None),
-        (given("a"), None, Disabled, None),
-        (given("a"), given("b"), Disabled, None),
-        (given("a"), None, Accept, Some("cannot be turned off")),
-        (given("a"), None, Require, Some("cannot be turned off")),
-        (given("a"), given("b"), Prefer, Some("both CAs in ca.crt")),
-    ] {
-        let mut before = ensemble(3);
-        before.status.as_mut().unwrap().peer_tls = Some(phase);
-        let mut after = before.clone();
-        (before.spec.tls, after.spec.tls) = (old, new);
-        let found = validate_cel_update(&after, &before);
-        check(found.map_err(|errors| errors.to_string()), expected);
-    }
+fn schema_stores_no_mode_between_servers_by_default() {
+    let crd = serde_json::json!(<ZkEnsemble as kube::CustomResourceExt>::crd());
+    let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let peer = spec["properties"]["tls"]["properties"]["peer"].to_string();
+    assert!(
+        peer.contains("Require") && !peer.contains("\"default\""),
+        "{peer}"
+    );
 }
 
 #[test]

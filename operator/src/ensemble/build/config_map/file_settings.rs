@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use k8s_openapi::api::core::v1::ConfigMap;
+use quorate_crd::PeerTlsPhase;
 use quorate_zoo_cfg::{Refusal, UnknownKey};
 
 use super::{ZONE_KEY_PREFIX, is_runtime, lines, revision, settings};
-use crate::ensemble::build::{fingerprint, tls};
+use crate::ensemble::build::{fingerprint, peer_tls, tls};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 const HEADER: &str = "# Written by the Quorate operator; changes here are undone.\n";
@@ -73,7 +74,14 @@ impl FileSettings {
 
     /// Runs the server's parser, and returns the keys that it ignores.
     pub(in crate::ensemble) fn check(&self) -> Result<Vec<UnknownKey>, Refusal> {
-        quorate_zoo_cfg::check_settings(&self.text(), &[tls::TLS_DIR])
+        let mounted = [tls::TLS_DIR, peer_tls::KEY_DIR, peer_tls::CA_DIR];
+        quorate_zoo_cfg::check_settings(&self.text(), &mounted)
+    }
+
+    pub(in crate::ensemble) fn peer_tls_phase(&self) -> PeerTlsPhase {
+        peer_tls::phase_of(
+            peer_tls::PHASE_KEYS.map(|key| self.0.get(key).map_or("", String::as_str)),
+        )
     }
 
     pub(in crate::ensemble) fn ensemble_id(&self) -> Option<&str> {

@@ -1,9 +1,12 @@
 //! Tests the TLS settings, ports, certificate mounts and listener Services in the objects built for an ensemble.
 
-use quorate_crd::{ClientTlsMode, Listener, ListenerServers, ListenerTls, ListenerType};
+use quorate_crd::{
+    ClientTlsMode, Listener, ListenerServers, ListenerTls, ListenerType, PeerTlsMode, PeerTlsPhase,
+};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::ensemble::validate::peer_trust::Signer;
 use crate::ensemble::validate::tls::CertificateSource;
 use crate::fixtures::{listener, valid, valid_with_observers, valid_with_tls};
 
@@ -26,9 +29,47 @@ fn tls_settings(ensemble: &ValidatedEnsemble) -> Vec<String> {
     lines.map(str::to_owned).collect()
 }
 
+fn without_tls() -> ValidatedEnsemble {
+    let mut ensemble = valid(3);
+    ensemble.tls.peer = Some(PeerTlsMode::Disabled);
+    ensemble.tls.peer_phase = PeerTlsPhase::Disabled;
+    ensemble
+}
+
+#[test]
+fn unlisted_servers_are_admitted_unless_peer_tls_is_required() {
+    use PeerTlsPhase::{Accept, Disabled, Prefer, Require};
+    for phase in [Disabled, Accept, Prefer, Require] {
+        let mut ensemble = valid(3);
+        ensemble.tls.peer_phase = phase;
+        let file = FileSettings::of(&ensemble);
+        let admits = file.text().contains("quorate.admitUnlistedServers=true");
+        assert_eq!((file.peer_tls_phase(), admits), (phase, phase != Require));
+    }
+}
+
+#[test]
+fn certificate_and_cas_of_peers_can_be_read_from_the_pod() {
+    let provided = |name: &str| Signer::Provided(name.to_owned());
+    for signer in [
+        Signer::local(),
+        Signer::of_site(b"a"),
+        provided("demo-tls"),
+        provided("b.c"),
+    ] {
+        for also in [None, Some(Signer::of_site(b"d")), Some(provided("e"))] {
+            let mut ensemble = valid_with_tls(None);
+            ensemble.tls.peer_trust = signer.clone().into();
+            (ensemble.tls.peer_trust.trusted).extend(also.as_ref().map(Signer::ca));
+            let pod = serving_templates(&ensemble).remove(0).spec.unwrap();
+            assert_eq!(mounted_trust(&pod), Some(ensemble.tls.peer_trust));
+        }
+    }
+}
+
 #[test]
 fn zoo_cfg_has_tls_settings_only_for_the_enabled_modes() {
-    assert!(tls_settings(&valid(3)).is_empty());
+    assert!(tls_settings(&without_tls()).is_empty());
     let mut ensemble = valid_with_tls(None);
     assert_eq!(
         tls_settings(&ensemble),
@@ -48,8 +89,7 @@ fn zoo_cfg_has_tls_settings_only_for_the_enabled_modes() {
             "sslQuorumReloadCertFiles=true",
         ]
     );
-    ensemble.tls.peer = quorate_crd::PeerTlsMode::Disabled;
-    ensemble.tls.peer_phase = ensemble.tls.peer.into();
+    ensemble.tls = without_tls().tls;
     ensemble.tls.client = ClientTlsMode::Require;
     let asked = ("ssl.clientAuth".to_owned(), "want".to_owned());
     ensemble.config.extend([asked]);
@@ -123,7 +163,7 @@ fn tls_secret_is_mounted_as_a_directory_and_its_name_changes_the_template() {
         template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default()),
         before
     );
-    let plain = at(&build_of(&valid(3)).voters, pod).to_string();
+    let plain = at(&build_of(&without_tls()).voters, pod).to_string();
     assert!(!plain.contains("tls"), "{plain}");
 }
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_admin::site::{
     Answer, ExternalStatus, RegistryWrite, Survey, SurveyedServer, VersionedRegistry,
 };
-use quorate_admin::status::{BlockerPage, ConfigPage, LearnerPage, MigrationPage, StatusPage};
+use quorate_admin::status::{
+    BlockerPage, ConfigPage, LearnerPage, MigrationPage, SettingsPage, StatusPage,
+};
 use quorate_admin::{History, Role, Zxid};
 
 use super::strangers::lineage_page;
@@ -16,6 +18,14 @@ use crate::members::{BootstrapRequest, MemberReport, MembershipChange, VoteActio
 
 /// The zxid of the only transaction in the backup.
 const BACKUP_ZXID: u64 = (BACKUP_EPOCH as u64) << 32 | 1;
+
+fn settings_page(revision: String) -> SettingsPage {
+    SettingsPage {
+        revision,
+        refused: None,
+        pending: Vec::new(),
+    }
+}
 
 impl Zab {
     /// Returns the status report of the server `id`; `None` while it does not run.
@@ -84,11 +94,18 @@ impl Zab {
                         .collect(),
                     ..ConfigPage::default()
                 },
+                settings: server.revision.clone().map(settings_page),
+                peer_failures: self.peer_failures(id),
                 learners: learners.map(|key| self.learner(id, key)).collect(),
                 uptime_ms: (now_s() - process.started_s).unsigned_abs() * 1000,
                 ..StatusPage::default()
             }),
         )
+    }
+
+    fn peer_failures(&self, id: u8) -> Option<Vec<String>> {
+        let fails = |other: &u8| self.are_connected(id, *other) && !self.are_linked(id, *other);
+        (self.servers.keys().any(fails)).then(|| vec!["TLS: the handshake failed".to_owned()])
     }
 
     /// Returns the state of the server at `key`, as its `leader` reports it.

@@ -78,7 +78,7 @@ impl Zab {
 
     fn may_follow(&self, id: u8, leader: u8) -> bool {
         let [own, of_leader] = [id, leader].map(|id| &self.servers[&id].disk.config);
-        self.are_connected(id, leader)
+        self.are_linked(id, leader)
             && !own.voters.is_empty()
             && self.side_of(own) <= self.side_of(of_leader)
     }
@@ -113,7 +113,7 @@ impl Zab {
         let newest = disk.proposed.as_ref().unwrap_or(&disk.config);
         let supports = |key: &u8| {
             let other = &self.servers[key];
-            self.are_connected(id, *key)
+            self.are_linked(id, *key)
                 && other.takes_part()
                 && other.leader.is_none()
                 && other.disk.is_whole
@@ -161,7 +161,7 @@ impl Zab {
             let (linked, cut): (BTreeSet<u8>, BTreeSet<u8>) = self
                 .followers(leader)
                 .into_iter()
-                .partition(|id| self.are_connected(*id, leader));
+                .partition(|id| self.are_linked(*id, leader));
             let config = &self.servers[&leader].disk.config;
             let leads = self.is_voter_in(config, leader) && self.has_quorum(config, &linked);
             for id in cut.iter().chain(linked.iter().filter(|_| !leads)) {

@@ -1,11 +1,11 @@
 //! Describes the differences from the spec that remain once the servers and members match it.
 
-use quorate_crd::{PeerTlsPhase, Reason};
+use quorate_crd::Reason;
 
 use super::{ConditionInputs, counted, join_truncated, wait_message};
 use crate::ensemble::condition::{Difference, Finding};
 use crate::ensemble::plan::VolumeExpansion;
-use crate::ensemble::plan::peer_tls::{lagging, lagging_elsewhere};
+use crate::ensemble::plan::peer_tls::{Pending, pending};
 use crate::ensemble::plan::settings::{APPLY_DEADLINE_S, SettingsState};
 use crate::ensemble::plan::startup::refused_settings;
 
@@ -25,21 +25,8 @@ impl ConditionInputs<'_> {
     }
 
     fn peer_tls(&self) -> Option<Difference> {
-        let phase = self.ensemble.tls.peer_phase;
-        if phase == self.ensemble.tls.peer.into() {
+        let Pending::Converging(message) = pending(self.ensemble, self.observed)? else {
             return None;
-        }
-        let elsewhere = lagging_elsewhere(self.ensemble, self.observed);
-        let elsewhere = elsewhere.filter(|_| phase != PeerTlsPhase::Disabled);
-        let message = match (phase, lagging(self.ensemble, self.observed)) {
-            (PeerTlsPhase::Accept | PeerTlsPhase::Prefer, Some(pod)) => format!(
-                "waiting until {pod} runs with the phase {phase:?} of TLS between servers; delete the pod if it does \
-                 not within five minutes"
-            ),
-            _ => elsewhere.unwrap_or_else(|| {
-                "TLS between servers needs a usable certificate and tls.peer.mode Require"
-                    .to_owned()
-            }),
         };
         let finding = Finding::new(Reason::EnablingPeerTls, message);
         Some(Difference::Converging(finding))

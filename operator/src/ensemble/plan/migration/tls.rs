@@ -1,6 +1,6 @@
 //! Finds TLS mismatches that would make the old servers or their TLS clients fail to connect to a new server.
 
-use quorate_crd::{ClientTlsMode, PeerTlsMode};
+use quorate_crd::ClientTlsMode;
 
 use crate::ensemble::certificates::{SecretState, covers};
 use crate::ensemble::observe::{Observed, OldService};
@@ -35,8 +35,7 @@ pub(super) fn obstacles(
     let domain = ensemble.service_host(peer_service);
     let mut obstacles = Vec::new();
     let mut ids = ensemble.initial_membership().voters.into_iter();
-    if ensemble.tls.peer == PeerTlsMode::Require
-        && ids.any(|id| lacks(&format!("{}.{domain}", spec.pod_of(id))))
+    if ensemble.tls.is_for_peers() && ids.any(|id| lacks(&format!("{}.{domain}", spec.pod_of(id))))
     {
         obstacles.push(lacking(format!("*.{domain}"), "the old servers"));
     }

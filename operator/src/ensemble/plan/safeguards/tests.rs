@@ -103,7 +103,8 @@ impl Fixture {
     }
 
     fn break_secrets(&mut self, fault: &ReferenceFault) {
-        let references = build::references(&build::serving_templates(&self.spec)[0]);
+        let mut references = build::references(&build::serving_templates(&self.spec)[0]);
+        references.retain(|r| r.name != self.spec.peer_keys_name());
         self.observed.faulty_references =
             references.into_iter().map(|r| (r, fault.clone())).collect();
     }

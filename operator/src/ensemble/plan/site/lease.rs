@@ -17,6 +17,7 @@ use super::SiteView;
 use crate::ensemble::observe::ServerPod;
 use crate::ensemble::plan::health::follows_leader;
 use crate::ensemble::plan::peer_tls::completed_phases;
+use crate::ensemble::plan::peer_trust::TrustView;
 use crate::ensemble::plan::quorum::learner_of;
 use crate::ensemble::plan::reports::{all_reports, is_unsigned, report_of};
 use crate::ensemble::plan::vote_policy::wants_votes;
@@ -166,6 +167,12 @@ impl SiteView<'_> {
             let mut record = ensemble.site_record(replicas);
             record.votes = wants_votes(ensemble, self.quorum);
             record.peer_tls_phases = completed_phases(ensemble, self.observed);
+            // A server of 0.4.0 drops this field, so the write would be due for ever.
+            let writer = self.observed.site.surveyor;
+            let writer = writer.and_then(|id| report_of(self.observed, id));
+            if writer.is_some_and(|report| !report.is_previous_release) {
+                record.peer_cas = TrustView::new(ensemble, self.observed).record();
+            }
             registry.sites.insert(name.clone(), record);
         }
         for site in self

@@ -14,6 +14,7 @@ pub(super) const ALL: &[Action] = &[
     toggle_suspend,
     toggle_stop,
     change_class,
+    change_peer_tls,
 ];
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
@@ -66,6 +67,16 @@ fn change_class(walk: &mut Walk) {
     let storage = json!({"storageClassName": walk.pick(["fast", "standard"])});
     let volumes = json!({"whenClassChanged": walk.pick(["Delete", "Delete", "Retain"])});
     walk.edit(&json!({"voters": {"storage": storage}, "volumes": volumes}));
+}
+
+/// Changes `tls.peer.mode`. Apache's servers in the model have no TLS.
+fn change_peer_tls(walk: &mut Walk) {
+    let mode = walk
+        .pick([None, Some("Disabled"), Some("Require")])
+        .flatten();
+    if !walk.has_migration() || mode != Some("Require") {
+        walk.edit(&json!({"tls": {"peer": {"mode": mode}}}));
+    }
 }
 
 fn toggle_suspend(walk: &mut Walk) {

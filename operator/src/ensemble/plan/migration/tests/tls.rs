@@ -13,7 +13,7 @@ const OLD_SERVICE: &str = "zookeeper.default.svc.cluster.local";
 fn world(moved_ids: &[u8], old_port: u16, client: ClientTlsMode, peer: PeerTlsMode) -> World {
     let mut world = moved(moved_ids, MigrationStage::Follow);
     world.spec().client_port = old_port;
-    (world.ensemble.tls.client, world.ensemble.tls.peer) = (client, peer);
+    (world.ensemble.tls.client, world.ensemble.tls.peer) = (client, Some(peer));
     world
 }
 

@@ -6,7 +6,8 @@ use quorate_crd::SiteRole::{Standby, Voter};
 use quorate_crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE, READY, VOTES_MOVABLE};
 use quorate_crd::recovery_request::RECOVER_ANNOTATION;
 
-use super::rules::{DYNAMIC, check, plan_with};
+use super::rules::{check, plan_with};
+use super::world::DYNAMIC;
 use super::world::MACHINES;
 use crate::ensemble::model::clock;
 use crate::ensemble::observe::Observed;
@@ -344,7 +345,7 @@ fn apache_primary_that_still_serves_after_a_standby_promotion_is_reported_as_spl
     let request = format!("from=demo-voter-0 zxid={zxid} {abandon} at=1");
     world.sites[0].annotate(RECOVER_ANNOTATION, request);
     world.rounds(30);
-    check(&world.look(0), DEGRADED, "False AsExpected", "");
+    check(&world.look(0), DEGRADED, "False PeerTlsWaiting", "votes");
     world.zab().isolated.clear();
     world.rounds(3);
     check(&world.look(0), DEGRADED, "True SplitBrain", "server 10");

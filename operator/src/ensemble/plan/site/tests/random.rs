@@ -7,14 +7,15 @@
 //! - Without a quorum, no operator plans a disruption other than a repair.
 //! - There is no second ensemble. Unless a promotion was forced, there is one leader and no committed write is lost.
 //! - No server gains or loses its vote while an Apache voter has dynamic reconfiguration disabled.
+//! - A server that starts can connect to all that serve, whatever their phase and their CA of TLS.
 //! - Once faults stop, all sites converge to their specs with one leader, and no site holds the lease that they share.
 
 use std::collections::BTreeSet;
 
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request};
-use quorate_crd::{ExternalRole, SiteRole};
+use quorate_crd::{ExternalRole, PeerTlsMode, SiteRole};
 
-use super::world::{APACHE_IDS, MACHINES};
+use super::world::{APACHE_IDS, DYNAMIC, MACHINES};
 use crate::ensemble::model::clock;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::tap::Planned;
@@ -28,11 +29,6 @@ use crate::seeded_rng::SeededRng;
 /// Number of events in the fault-injection phase of a run.
 const EVENTS: u32 = 300;
 
-const DYNAMIC: Kind = Kind::Apache {
-    is_dynamic: true,
-    shows_config: true,
-};
-
 /// The kind of events that a random run injects in addition to the common faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Theme {
@@ -45,6 +41,8 @@ enum Theme {
     Losses,
     /// A site is promoted by force, and may then be created again on its volumes.
     Promotion,
+    /// Sites change their password and their mode of TLS between servers, each at its own time.
+    PeerTls,
 }
 
 fn any_role(dice: &mut SeededRng) -> SiteRole {
@@ -194,6 +192,35 @@ fn change_spec(world: &mut Harness, index: usize) {
     ));
 }
 
+/// Changes the password or `tls.peer.mode` of one site or of all, and lets the operators work for a while.
+fn change_peer_tls(world: &mut Harness, index: usize) {
+    let password = world.dice.of(&["one", "two", "three"]).unwrap();
+    let mode = world
+        .dice
+        .of(&[None, None, Some(PeerTlsMode::Disabled)])
+        .unwrap();
+    let (is_for_all, sets_mode) = (world.dice.percent(60), world.dice.percent(50));
+    // A site cannot join with another password.
+    let registered = world
+        .zab()
+        .registry(1)
+        .map(|found| found.registry.sites.len());
+    if registered != Some(world.sites.len()) {
+        return;
+    }
+    world.record(format!(
+        "site {index} or all ({is_for_all}) get {mode:?} ({sets_mode}) or {password}"
+    ));
+    let sites = world.sites.iter_mut().enumerate();
+    for (_, site) in sites.filter(|(other, _)| is_for_all || *other == index) {
+        match sets_mode {
+            true => site.set_peer_tls(mode),
+            false => site.set_password(password),
+        }
+    }
+    (0..world.dice.below(25)).for_each(|_| drop(world.round(4)));
+}
+
 fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
     match theme {
         Theme::Hosts if world.dice.percent(30) => {
@@ -205,6 +232,7 @@ fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
                 site.spec().host = Some(format!("{index}-{}-{{id}}.example", site.template));
             }
         }
+        Theme::PeerTls => change_peer_tls(world, index),
         Theme::Apache if world.dice.percent(50) => {
             let id = world.dice.of(&APACHE_IDS).unwrap();
             world.restart_apache(id, DYNAMIC);
@@ -299,6 +327,10 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     for id in APACHE_IDS.into_iter().filter(|_| theme == Theme::Apache) {
         world.restart_apache(id, DYNAMIC);
     }
+    for site in world.sites.iter_mut().filter(|_| theme == Theme::PeerTls) {
+        site.set_peer_tls(None);
+        site.set_password("last");
+    }
     world.sites[0].manifest.voters.replicas = 3;
     world.sites[0].spec().role = SiteRole::Voter;
     let mut roles: Vec<SiteRole> = world
@@ -339,6 +371,9 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     let (voters, leaders) = world.with(|_, zab| (zab.config().voters, zab.leaders()));
     let may_lead =
         |id: &u8| preferred.is_empty() || preferred.contains(id) || APACHE_IDS.contains(id);
+    if theme == Theme::PeerTls && world.sole_peer_ca().is_none() {
+        return Err("the servers do not require TLS with one CA".to_owned());
+    }
     let lease = world.zab().registry(1).unwrap().registry.lease;
     if voters != expected || leaders.len() != 1 || !leaders.iter().all(may_lead) || lease.is_some()
     {
@@ -352,7 +387,10 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
 /// Runs the simulation for one seed. An error contains the event log and the violated invariant.
 fn run(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let themes = [Theme::Hosts, Theme::Apache, Theme::Losses, Theme::Promotion];
-    let theme = themes[usize::try_from(seed % 4).unwrap()];
+    run_theme(themes[usize::try_from(seed % 4).unwrap()], seed, mutant)
+}
+
+fn run_theme(theme: Theme, seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut world = create(seed, theme);
     world.mutant = mutant;
     for _ in 0..world.dice.of(&[0, 10, 10]).unwrap() {
@@ -371,6 +409,11 @@ fn run(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
 #[test]
 fn random_walks_of_a_multi_cluster_ensemble_violate_no_invariant_and_converge() {
     check_walks(12, |seed| run(seed, None));
+}
+
+#[test]
+fn random_changes_of_the_password_and_of_tls_never_keep_two_servers_from_connecting() {
+    check_walks(3, |seed| run_theme(Theme::PeerTls, seed, None));
 }
 
 #[test]

@@ -5,25 +5,19 @@ use quorate_crd::condition_type::{
     DEGRADED, DISRUPTION_SAFE, QUORUM_AVAILABLE, READY, SITE_FAULT_TOLERANT, VOTES_MOVABLE,
     ZONE_FAULT_TOLERANT,
 };
-use quorate_crd::{ExternalRole, PeerTlsMode, PeerTlsPhase, Site, SiteServerState};
+use quorate_crd::{ExternalRole, Site, SiteServerState};
 
-use super::world::APACHE_IDS;
+use super::world::{APACHE_IDS, DYNAMIC};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::model::clock;
 use crate::ensemble::model::zab::Kind;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::observe::SiteSurvey;
 use crate::ensemble::observe::site::needs_reachability;
-use crate::ensemble::plan::peer_tls::lagging_elsewhere;
 use crate::ensemble::plan::tests::{condition, said};
 use crate::ensemble::plan::{Plan, Step, plan};
 use crate::ensemble::simulation::harness::Harness;
 use crate::ensemble::status::compose;
-
-pub(super) const DYNAMIC: Kind = Kind::Apache {
-    is_dynamic: true,
-    shows_config: true,
-};
 
 type SpecEdit = fn(&mut Site);
 
@@ -522,19 +516,4 @@ fn no_vote_moves_until_every_apache_server_has_dynamic_reconfiguration_enabled()
     world.restart_apache(followers[0], DYNAMIC);
     world.settle();
     assert_eq!(world.voters(), [1, 2, 3, 101, 102, 103]);
-}
-
-#[test]
-fn peer_tls_phase_does_not_advance_until_the_other_clusters_have_reached_it() {
-    let mut world = Harness::founded(&[(Voter, 1), (Voter, 2)]);
-    let (mut ensemble, mut observed) = (world.sites[0].ensemble(), surveyed(&mut world, 0));
-    (ensemble.tls.peer, ensemble.tls.peer_phase) = (PeerTlsMode::Require, PeerTlsPhase::Prefer);
-    assert!(
-        lagging_elsewhere(&ensemble, &observed)
-            .unwrap()
-            .contains("site b")
-    );
-    let records = &mut observed.site.registry.as_mut().unwrap().registry.sites;
-    records.get_mut("b").unwrap().peer_tls_phases = 2;
-    assert_eq!(lagging_elsewhere(&ensemble, &observed), None);
 }

@@ -19,6 +19,12 @@ use crate::fixtures::defaults;
 /// The ids of the Apache servers.
 pub(super) const APACHE_IDS: [u8; 3] = [101, 102, 103];
 
+/// An Apache server that takes part in reconfigurations.
+pub(super) const DYNAMIC: Kind = Kind::Apache {
+    is_dynamic: true,
+    shows_config: true,
+};
+
 /// A pseudo site index for the Apache servers, so that a test can partition them like a site.
 pub(super) const MACHINES: usize = 9;
 
