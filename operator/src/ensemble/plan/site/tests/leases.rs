@@ -67,7 +67,7 @@ fn only_voter_is_not_restarted_while_its_standby_is_down() {
     world.rounds(5);
     check_said(&world.look(0), "waiting until site b answers");
     assert_eq!(world.sites[0].updated_pods(), 0);
-    world.recreate(1, Standby);
+    world.rebuild(1);
     world.settle();
     assert_eq!(world.sites[0].updated_pods(), 1);
 }
