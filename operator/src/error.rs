@@ -44,9 +44,6 @@ pub enum IssueError {
     /// `rcgen` failed to generate or sign, or the system provided no random bytes.
     #[error("cannot create a certificate: {0}")]
     Rcgen(#[from] rcgen::Error),
-    /// The system's random number generator failed.
-    #[error("cannot create a CA: the system provides no random bytes: {0}")]
-    Random(#[source] std::io::Error),
     /// The CA Secret was deleted after it was observed.
     #[error("cannot sign a certificate: the CA is gone")]
     AuthorityGone,

@@ -2,7 +2,7 @@
 //!
 //! | key | content | mounted |
 //! |---|---|---|
-//! | `ID.secret` | the bytes from which the CA is derived: random ones, or a site's password | no |
+//! | `ID.secret` | the bytes from which the CA is derived: the ensemble's own, or a site's password | no |
 //! | `ID.ca.crt` | the CA's certificate, or a copy of a provided `ca.crt` | no |
 //! | `ID.tls.crt`, `ID.tls.key` | the servers' certificate from that CA | yes |
 //! | `ID.names` | the hosts in that certificate | no |
@@ -148,7 +148,7 @@ impl PeerKeys {
         let is_current = self.site_signer().is_some_and(|signer| signer.ca() == id);
         // If the Secret was lost in an overlap, the current password stands in for the previous one.
         let known = (file(SECRET).filter(|_| !is_current)).or_else(|| self.site_password.clone());
-        let secret = known.map_or_else(random_secret, Ok)?;
+        let secret = known.unwrap_or_else(|| local_secret(ensemble));
         let hosts = Vec::from_iter(hosts(ensemble));
         let inputs = [(SECRET, secret.clone()), (NAMES, hosts.join("\n").into())];
         let is_unchanged = (inputs.iter()).all(|(name, bytes)| file(name).as_ref() == Some(bytes));
@@ -200,10 +200,12 @@ impl PeerKeys {
     }
 }
 
-fn random_secret() -> Result<Vec<u8>, IssueError> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(|error| IssueError::Random(error.into()))?;
-    Ok(hex::encode(bytes).into_bytes())
+/// Derives the secret of an ensemble without `spec.site` from the operator's random key, so that a deleted Secret returns
+/// with the same CA. The stored copy outlasts a rotation of that key.
+fn local_secret(ensemble: &ValidatedEnsemble) -> Vec<u8> {
+    let input = format!("peer CA {} {}", ensemble.home(), ensemble.ensemble_id);
+    let derived = ensemble.key.credential(&input);
+    derived.digest(Some("SHA-256")).into_bytes()
 }
 
 /// Returns the hosts at which servers dial the ensemble's pods.

@@ -387,6 +387,10 @@ impl Cluster {
         });
         let mut serving = serving.map(|(other, server)| (other, &server.launch));
         let own = &zab.servers[&id].launch;
+        // A new site learns the phase of the others only after its pods have been created.
+        if own.compares_configs && !own.is_observer && zab.servers[&id].disk.epoch == 0 {
+            return;
+        }
         let refuses = |a: &Launch, b: &Launch| {
             a.site == b.site && !a.is_observer && b.is_observer && !a.tls.admits(&b.tls)
         };

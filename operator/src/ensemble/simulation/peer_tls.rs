@@ -81,7 +81,7 @@ fn failed_upgrade_that_turns_tls_on_is_reverted_without_restarting_a_healthy_ser
 }
 
 #[test]
-fn deleted_secret_returns_with_the_keys_that_the_pods_mount() {
+fn deleted_secret_returns_with_the_same_keys_and_the_same_ca() {
     let mut world = created();
     let keys = |world: &Harness| {
         let secret = world
@@ -95,4 +95,8 @@ fn deleted_secret_returns_with_the_keys_that_the_pods_mount() {
     world.cluster().store.remove("secrets", "demo-peer-keys");
     settle(&mut world);
     assert_eq!((keys(&world), world.cluster().pod_uids()), before);
+    let ca = world.sole_peer_ca().unwrap();
+    world.sites[0].template += 1;
+    settle(&mut world);
+    assert_eq!(world.sole_peer_ca(), Some(ca));
 }

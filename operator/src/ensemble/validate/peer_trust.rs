@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sha2::{Digest, Sha256};
 
-/// The id of the CA that an ensemble without `spec.site` derives from random bytes.
+/// The id of the CA of an ensemble without `spec.site`.
 const LOCAL_CA: &str = "local";
 
 /// The start of the id of the CAs in a provided Secret.
