@@ -340,6 +340,13 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
         .collect();
     world.converge(|world| {
         resolve_fork(world, &mut roles);
+        let waits = world
+            .sites
+            .iter()
+            .any(|s| s.degraded_reason() == "AwaitingSite");
+        if waits && world.sites.iter().any(|site| site.is_lost) {
+            world.zab().confirm_no_promotion();
+        }
         for (site, role) in world.sites.iter_mut().zip(&roles) {
             let is_fenced = site.world.cluster().ensemble()["status"]["site"]["fenced"] == true;
             site.spec().role = if is_fenced { SiteRole::Standby } else { *role };
