@@ -155,7 +155,7 @@ impl VoterStatus {
 }
 
 /// Maximum interval in ms between two votes of a server that takes part in an election, with some slack.
-const VOTE_INTERVAL_MAX_MS: u64 = 7_000;
+pub(crate) const VOTE_INTERVAL_MAX_MS: u64 = 7_000;
 
 /// The status of an election, as seen by this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,12 +168,20 @@ pub struct ElectionStatus {
     pub voters: Vec<VoterStatus>,
     /// The silent voters, if the election is overdue and the others are no quorum.
     pub awaited: Vec<Sid>,
+    /// A voter that keeps reporting that it leads, if the election is overdue. Its list of members must differ.
+    pub leading: Option<Sid>,
 }
 
 impl ElectionStatus {
-    /// Returns the cause and the remedy if too few voters take part.
+    /// Returns the cause and the remedy if too few voters take part, or follow the leader.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
+        if let Some(leader) = self.leading {
+            return Some(format!(
+                "server {leader} leads, but too few of the voters in this server's list follow it. If this server is \
+                 new, run `quorate members add` on that one. Otherwise give both the same list of members"
+            ));
+        }
         (!self.awaited.is_empty()).then(|| {
             format!(
                 "too few voters take part in the election, because there is no answer from {}. Start them, or check \

@@ -53,7 +53,7 @@ pub enum Distrust {
     /// The two servers have different ensemble ids.
     #[error(
         "has another quorate.ensembleId. If a name still resolves to a reused address, this ends when the DNS \
-         record expires. Otherwise correct the members in zoo.cfg"
+         record expires. Otherwise correct that setting or the members in zoo.cfg"
     )]
     OtherEnsemble,
     /// The two servers have no history in common, and their lists of members have no host name in common.

@@ -156,6 +156,19 @@ fn joining(
     joining::own_line(r, host, role, membership).map(Some)
 }
 
+/// Returns the line of the server `sid` in `zoo.cfg`, if the `stored` members lack it. That is so for a new server that has
+/// learned the ensemble's list before it was added, and for a removed one.
+fn unlisted_line(
+    r: &Reader,
+    stored: &Membership,
+    sid: Sid,
+) -> Result<Option<ServerSpec>, ConfigError> {
+    if stored.servers.contains_key(&sid) {
+        return Ok(None);
+    }
+    Ok(parse_members(r, None)?.servers.remove(&sid))
+}
+
 /// Decides between standalone and ensemble mode and determines the server id. Also returns this server's own line if it
 /// joins without being in the membership.
 pub(super) fn mode(
@@ -173,7 +186,12 @@ pub(super) fn mode(
         MembershipSource::Dynamic(file) | MembershipSource::MembersFile(file) => file,
         MembershipSource::Static | MembershipSource::StaticOverMembersFile(_) => r.path(),
     };
-    let joining = joining(r, &membership, data_dir, pod)?;
+    let joining = match joining(r, &membership, data_dir, pod)? {
+        None if matches!(from, MembershipSource::MembersFile(_)) => {
+            unlisted_line(r, &membership, my_id(data_dir, pod)?)?
+        }
+        found => found,
+    };
     let joining = joining.map(|line| site.map_or(line, |site| site.own.clone()));
     let standalone_enabled = r.boolean_or("standaloneEnabled", from.file().is_none())?;
     let voters = membership.voters().count();

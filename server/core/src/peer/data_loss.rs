@@ -109,13 +109,19 @@ impl Peer {
         let is_blocked = (local.voter_state().has_history() || local.election.knows_of_history())
             && looking.is_overdue(local.awake.now())
             && ensemble.is_quorum_of(|sid| is_witness(sid).is_some())
-            && !ensemble.is_quorum(voters(Some(true)));
+            && !ensemble.is_quorum(voters(Some(true)))
+            && !self.another_leads();
         let mut incomplete = voters(Some(false));
         incomplete.sort_by_key(|sid| Reverse(self.last_zxid_of(*sid)));
         is_blocked.then(|| Blocker::MissingWitness {
             incomplete,
             absent: voters(None),
         })
+    }
+
+    /// Whether another voter leads with another list of members. An election here would give the ensemble a second leader.
+    fn another_leads(&self) -> bool {
+        matches!(&self.role, Role::Looking(looking) if self.local.election_status(looking).leading.is_some())
     }
 
     /// Describes a first start that lacks some voters, although the running ones would be a quorum.
@@ -184,6 +190,8 @@ impl Peer {
             Err(
                 "the leader that this server has refused does not answer at present, so this may be the only copy",
             )
+        } else if self.another_leads() {
+            Err("another server leads, so nothing is lost; this server's log says how to join it")
         } else if self.local.has_whole_history() && self.missing_witness().is_none() {
             Err(
                 "this server has all its data, and waits for a quorum; start the other voters, and in place of each \

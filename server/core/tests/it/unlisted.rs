@@ -1,7 +1,7 @@
 //! Tests servers that no config lists, in an ensemble that has no way to authenticate them.
 
-use zk_core::PeerEvent;
 use zk_core::trust::Distrust;
+use zk_core::{Input, PeerEvent};
 use zk_wire::{Sid, Zxid};
 
 use crate::cluster::Cluster;
@@ -62,5 +62,21 @@ fn removed_server_stops_serving_and_gets_no_later_write() {
         write(&mut c, 1, "/later");
         assert!(!c.status(removed).serving, "{removed}");
         assert_eq!(c.durable(removed), before);
+    }
+}
+
+#[test]
+fn new_servers_that_outnumber_the_members_never_elect_a_second_leader() {
+    let mut c = Cluster::new(&lines(&[1]));
+    start(&mut c, &[1]);
+    write(&mut c, 1, "/kept");
+    (2..=3).for_each(|sid| c.join(sid, &lines(&[1, 2, 3])));
+    c.run(10_000);
+    (2..=3).for_each(|sid| c.deliver((Sid(sid), Input::AcceptLoss)));
+    c.run(10_000);
+    for status in [2, 3].map(|sid| c.status(sid)) {
+        assert_eq!((status.serving, status.blocker), (false, None));
+        let problem = status.election.unwrap().problem().unwrap();
+        assert!(problem.contains("quorate members add"), "{problem}");
     }
 }

@@ -121,6 +121,33 @@ fn ensemble_grows_from_one_voter_to_three_and_loses_its_leader_by_commands() {
 }
 
 #[test]
+fn removed_server_restarts_without_a_vote_and_can_be_added_again() {
+    let machines = Machines::new();
+    let config = machines.configure(3, 3);
+    let file = config.with_file_name("members");
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(
+        &config,
+        format!("{text}quorate.members.file={}\n", file.display()),
+    )
+    .unwrap();
+    let configs = [machines.configure(1, 3), machines.configure(2, 3), config];
+    let mut servers = start_all(&configs);
+    run(&servers[0], &["members", "remove", "3"]).unwrap();
+    wait_for("the list without server 3", || {
+        let stored = std::fs::read_to_string(&file).ok();
+        stored.filter(|text| !text.contains("server.3"))
+    });
+    servers.remove(2).kill();
+    let _restarted = Server::start(&configs[2]);
+    let said = run(&servers[0], &["members", "add", &machines.line(3)]).unwrap();
+    assert!(
+        said.ends_with("Server 3 is a voter, and in sync\n"),
+        "{said}"
+    );
+}
+
+#[test]
 fn refused_change_fails_with_the_servers_reason() {
     let machines = Machines::new();
     let servers = machines.start(1);

@@ -102,6 +102,7 @@ mod tests {
                 voter(4, None),
             ],
             awaited: Vec::new(),
+            leading: None,
         };
         assert_eq!(
             describe_votes(&election, Mono::from_ms(7_100)),

@@ -71,8 +71,8 @@ impl View {
         }
     }
 
-    /// Whether the member `id` is in sync in `role`. The leader and the member must agree if both answer. One of them is
-    /// enough, because an Apache server has no status.
+    /// Whether the member `id` is in sync in `role`. The leader and the member must agree, unless one is an Apache server,
+    /// which has no status. Only the member's own answer shows that its line has the right host.
     fn is_in_sync(&self, id: i64, role: Role) -> bool {
         let (local, votes) = (&self.local, role == Role::Participant);
         if local.leader == Some(id) {
@@ -82,13 +82,10 @@ impl View {
         let (leader, own) = (local.leader.and_then(status_of), status_of(id));
         let is_listed = leader.map(|leader| {
             leader.learners.iter().any(|learner| {
-                let hashes = learner
-                    .instance_hash
-                    .as_ref()
-                    .zip(own.and_then(|own| own.instance_hash.as_ref()));
+                let own_hash = own.and_then(|own| own.instance_hash.as_ref());
                 (learner.server_id, learner.voter, learner.synced) == (id, votes, true)
                     && learner.lag_ms <= LAG_MAX_MS
-                    && hashes.is_none_or(|(listed, own)| listed == own)
+                    && (learner.instance_hash.as_ref()).is_none_or(|hash| Some(hash) == own_hash)
             })
         });
         let follows = own.map(|own| {
@@ -186,7 +183,8 @@ impl<'a> Addition<'a> {
             Some(listed) if *listed == newcomer.spec || *listed == observer => {
                 if !view.is_in_sync(id, listed.role) {
                     return Step::Wait(format!(
-                        "server {id} runs and has caught up as {}",
+                        "server {id} answers on the admin port of {} and has caught up as {}",
+                        listed.host,
                         noun(listed.role)
                     ));
                 }
@@ -301,9 +299,17 @@ mod tests {
     #[test]
     fn observer_is_promoted_only_on_evidence_that_it_has_caught_up() {
         type Change = fn(&mut Vec<StatusPage>);
-        let cases: [(&str, Change, bool); 9] = [
+        let cases: [(&str, Change, bool); 10] = [
             ("both agree", |_| (), true),
-            ("an Apache newcomer", |m| m.truncate(1), true),
+            (
+                "an Apache newcomer",
+                |m| {
+                    m.truncate(1);
+                    m[0].learners[0].instance_hash = None;
+                },
+                true,
+            ),
+            ("it is not at its listed host", |m| m.truncate(1), false),
             ("an Apache leader", |m| drop(m.remove(0)), true),
             ("neither answers", Vec::clear, false),
             (

@@ -9,7 +9,7 @@ use super::Looking;
 use crate::election::eligibility::Right;
 use crate::election::vote::Vote;
 use crate::ensemble::Ensemble;
-use crate::status::{ElectionStatus, VoteStatus, VoterStatus};
+use crate::status::{ElectionStatus, VOTE_INTERVAL_MAX_MS, VoteStatus, VoterStatus};
 use crate::time::Mono;
 
 /// Delay before an unfinished election is first logged, in ms. The delay doubles after each report.
@@ -113,7 +113,13 @@ impl Looking {
         let awaited = ensemble
             .voters()
             .filter(|sid| lacks_quorum && is_silent(*sid));
+        let leads = |sid: &Sid| {
+            let voter = voter(*sid);
+            let is_recent = voter.last_contact.plus(VOTE_INTERVAL_MAX_MS) > now;
+            is_recent && (voter.vote).is_some_and(|vote| vote.state == ServerState::Leading)
+        };
         ElectionStatus {
+            leading: (ensemble.voters().find(leads)).filter(|_| self.is_overdue(now)),
             round: self.round,
             since: self.since,
             voters: ensemble.voters().map(voter).collect(),
