@@ -15,7 +15,7 @@ use quorate_admin::status::BlockerPage;
 
 use super::reports::{all_reports, follows, is_unsigned, report_of, reported_leader};
 use super::{START_GRACE_S, seconds_since};
-use crate::ensemble::observe::{Observed, SiteSurvey};
+use crate::ensemble::observe::{Observed, ServerPod, SiteSurvey};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{Learner, MemberReport};
 
@@ -126,7 +126,11 @@ pub(super) fn stranger_in_place_of(observed: &Observed, id: u8, now: Timestamp) 
         reported_leader(observed).filter(|_| is_refused || is_late)?,
     );
     if leader == id {
-        return (!report.leads())
+        // The pod may have been elected after it has answered, but its followers are not ready that soon.
+        let is_ready_follower = |pod: &ServerPod| {
+            pod.ready_since.is_some() && pod.report.iter().any(|report| report.serving)
+        };
+        return (!report.leads() && observed.voters.values().any(is_ready_follower))
             .then(|| format!("another process leads as server {id} in place of {name}"));
     }
     let learner = synced_learner(report_of(observed, leader)?, id)?;

@@ -59,6 +59,10 @@ async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
 /// Runs a migration, its rollback and a second migration, with the failpoint rules `rules` active in each stage.
 pub(super) async fn migrate(rules: &[FailpointRule]) -> FailpointCounts {
     let (world, mut reached) = (world(), FailpointCounts::new());
+    // The default would restart servers as soon as the migration is finished.
+    let plaintext =
+        |object: &mut Value| object["spec"]["tls"] = json!({"peer": {"mode": "Disabled"}});
+    world.cluster().store.change("zkensembles", NAME, plaintext);
     let mut operate = async |state: &str, rules: &[FailpointRule]| {
         let failpoints = Failpoints::new(rules.to_vec());
         operate(&world, state, &failpoints).await;
