@@ -329,6 +329,15 @@ impl Server {
         self.java_options = options;
     }
 
+    /// Starts an empty server that may found its ensemble without all voters.
+    ///
+    /// # Errors
+    /// As [`Server::start`], and if the data directory cannot be written.
+    pub fn start_as_founder(&mut self) -> Result<()> {
+        fs::write(self.data_directory().join("initialize"), "")?;
+        self.start()
+    }
+
     /// Starts the server's process, without waiting until it serves.
     ///
     /// # Errors

@@ -13,8 +13,9 @@ use zk_wire::client::request::ReconfigRequest;
 use super::Lab;
 
 /// The `zoo.cfg` settings that allow any client to reconfigure an ensemble of any size.
-pub(crate) const RECONFIG_SETTINGS: [&str; 3] = [
+pub(crate) const RECONFIG_SETTINGS: [&str; 4] = [
     "reconfigEnabled=true",
+    "quorate.admitUnlistedServers=true",
     "skipACL=yes",
     "standaloneEnabled=false",
 ];

@@ -74,7 +74,7 @@ impl Pod {
         let text = format!(
             "dataDir={data}\nclientPort={}\nclientPortAddress={host}\ntickTime=500\ninitLimit=20\n\
              syncLimit=10\n4lw.commands.whitelist=*\nadmin.serverAddress={host}\n\
-             admin.serverPort={}\ndb.autocreate=false\nskipACL=yes\n\
+             admin.serverPort={}\ndb.autocreate=false\nskipACL=yes\nquorate.admitUnlistedServers=true\n\
              quorate.ensembleId={ENSEMBLE}\nquorate.members.file={data}/members\n{list}\n",
             self.ports.client,
             self.ports.admin,

@@ -241,7 +241,7 @@ fn leader_reports_replication_lag_of_apache_learners() -> Result<()> {
     })?;
     // Start servers 2 and 3 first, so that server 3 leads: with equal histories, the higher id wins.
     for id in [2, 3] {
-        ensemble.server(id)?.start()?;
+        ensemble.server(id)?.start_as_founder()?;
     }
     ensure!(ensemble.leader()? == 3, "another one leads");
     ensemble.start_all()?;

@@ -12,6 +12,9 @@ use quorate_testkit::peers::{Client, Ensemble, Kind, Server, Settings, admin, wa
 
 use super::LIMIT;
 
+/// The setting that admits the new servers, which observe under ids that no config lists.
+const ADMITS_UNLISTED: &str = "quorate.admitUnlistedServers=true";
+
 /// Starts Quorate servers that are configured to take over from the first `count` servers of `old`.
 fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
     let mut new = Ensemble::configured(&vec![Kind::Quorate; count], &Settings::default())?;
@@ -24,7 +27,10 @@ fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
     for server in &new.servers {
         let file = server.data_directory().join("members");
         let settings = Settings {
-            extra: vec![format!("quorate.members.file={}", file.display())],
+            extra: vec![
+                format!("quorate.members.file={}", file.display()),
+                ADMITS_UNLISTED.into(),
+            ],
             ..Settings::default()
         };
         server.configure(&settings, &members)?;
@@ -109,10 +115,14 @@ fn voters_migrate_from_apache_to_quorate_and_back_without_losing_sessions_or_wri
 
 #[test]
 fn new_server_is_refused_vote_if_old_ensemble_has_unlisted_voter() -> Result<()> {
-    let mut old = Ensemble::configured(&[Kind::Quorate; 4], &Settings::default())?;
+    let settings = Settings {
+        extra: vec![ADMITS_UNLISTED.into()],
+        ..Settings::default()
+    };
+    let mut old = Ensemble::configured(&[Kind::Quorate; 4], &settings)?;
     // Leave server 4 down so that it cannot become the leader. The new servers list only servers 1 to 3, and would not find it.
     for id in 1..=3 {
-        old.server(id)?.start()?;
+        old.server(id)?.start_as_founder()?;
     }
     old.leader()?;
     let mut new = new_servers(&old, 3)?;

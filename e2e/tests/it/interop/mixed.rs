@@ -16,7 +16,7 @@ use super::{LIMIT, equal_trees, write_some};
 fn start_with_leader_3(kinds: &[Kind], settings: &Settings) -> Result<Ensemble> {
     let mut ensemble = Ensemble::configured(kinds, settings)?;
     for id in [1, 3] {
-        ensemble.server(id)?.start()?;
+        ensemble.server(id)?.start_as_founder()?;
     }
     let leader = ensemble.leader()?;
     ensure!(leader == 3, "server {leader} leads");
@@ -99,7 +99,7 @@ fn multi_address_apache_and_quorate_servers_replicate_across_leader_change() -> 
         server.second_host = Some(Ipv4Addr::new(127, 0, 0, 10 + server.id));
     })?;
     for id in [1, 2] {
-        ensemble.server(id)?.start()?;
+        ensemble.server(id)?.start_as_founder()?;
     }
     ensure!(ensemble.leader()? == 2, "Apache's server leads");
     ensemble.start_all()?;

@@ -49,7 +49,7 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
     })?;
     // Start only two voters at first, so that the voter with the highest id leads: with equal histories, the higher id wins.
     for id in [1, VOTERS] {
-        ensemble.server(id)?.start()?;
+        ensemble.server(id)?.start_as_founder()?;
     }
     ensemble.leader()?;
     ensemble.start_all()?;

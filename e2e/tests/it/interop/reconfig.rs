@@ -20,7 +20,11 @@ use super::{LIMIT, equal_trees, write_some};
 const SETTLE: Duration = Duration::from_secs(60);
 
 fn settings() -> Settings {
-    let extra = ["reconfigEnabled=true", "skipACL=yes"];
+    let extra = [
+        "reconfigEnabled=true",
+        "skipACL=yes",
+        "quorate.admitUnlistedServers=true",
+    ];
     Settings {
         extra: extra.map(str::to_owned).into(),
         ..Settings::default()

@@ -31,7 +31,7 @@ fn subtree_restored_from_apache_data_files_replicates_to_apache_followers() -> R
         &Settings::default(),
     )?;
     for id in [1, 3] {
-        ensemble.server(id)?.start()?;
+        ensemble.server(id)?.start_as_founder()?;
     }
     ensure!(ensemble.leader()? == 3, "the higher id leads");
     ensemble.start_all()?;
