@@ -163,6 +163,8 @@ pub(crate) struct Leading {
     search: Option<SuccessorSearch>,
     transfer: Option<Transfer>,
     backlog: Backlog,
+    /// The unlisted learners that the reconfiguration at the head of the backlog waits for (`unlisted.rs`).
+    invited: BTreeSet<LinkId>,
     sync_pacing: SyncPacing,
     /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
@@ -224,6 +226,7 @@ impl Leading {
             search: None,
             transfer: None,
             backlog: Backlog::default(),
+            invited: BTreeSet::new(),
             sync_pacing: SyncPacing::default(),
             is_stepping_down: false,
             lacks_quorum_since: None,
@@ -589,10 +592,7 @@ impl Leading {
     }
 
     fn check_quorum(&self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
-        // A voter that is being added may still be synchronizing.
-        let is_joining = |sid| !local.ensemble.is_committed_voter(sid);
-        let counts = |link: &Link| link.is_serving() || link.sid.is_some_and(is_joining);
-        let connected = self.followers(counts).chain([self.me]);
+        let connected = self.followers(Link::is_serving).chain([self.me]);
         if self.stage.broadcast().is_none() || local.ensemble.is_quorum(connected) {
             return Ok(());
         }

@@ -80,3 +80,23 @@ fn new_servers_that_outnumber_the_members_never_elect_a_second_leader() {
         assert!(problem.contains("quorate members add"), "{problem}");
     }
 }
+
+#[test]
+fn ensemble_serves_again_if_the_second_voter_fails_before_it_is_synchronized() {
+    for restarts_leader in [false, true] {
+        let mut c = ensemble(&[1]);
+        c.join(4, &lines(&[1, 4]));
+        c.run(3000);
+        c.hang_disk(4);
+        let (conn, _) = c.connect(1, None);
+        c.send(1, conn, 1, change(Some(&line(4)), None, -1));
+        c.run(500);
+        c.kill(4);
+        if restarts_leader {
+            c.kill(1);
+            c.start(1);
+        }
+        c.run(3000);
+        write(&mut c, 1, "/alone");
+    }
+}

@@ -1,6 +1,6 @@
 //! The leader's FIFO queue of requests that it cannot propose yet.
 //!
-//! Requests wait during a leadership transfer, while a closeSession that does not list its ephemerals is in flight, and
+//! Requests wait during a leadership transfer, behind a reconfiguration that awaits a new voter, while a closeSession that does not list its ephemerals is in flight, and
 //! while too many bytes are uncommitted or not yet durable (backpressure). A Quorate server limits its share of the
 //! queue with its write window (`request/clients/fairness.rs`). Any other learner is disconnected if its share grows
 //! too large.
@@ -100,7 +100,10 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        if self.backlog.queue.is_empty() && self.may_propose(local) {
+        if self.backlog.queue.is_empty()
+            && self.may_propose(local)
+            && !self.invite(self.needed_newcomers(&request, local, now), now)
+        {
             return self.propose_paced(request, local, now, out);
         }
         // Register a new session while its createSession is still queued, so that its next request finds it.
@@ -173,6 +176,7 @@ impl Leading {
         self.transfer.is_none()
             && !(local.pressure.paces_writes && Some(local.awake.now()) < self.backlog.paced_until)
             && self.paused_until(local).is_none()
+            && self.have_invited_arrived()
             && !Self::is_disk_backlog_full(local)
             && self
                 .stage
@@ -189,6 +193,14 @@ impl Leading {
         }
     }
 
+    /// Invites the servers that the oldest request needs. Returns whether it must wait for any.
+    fn invite_for_head(&mut self, local: &Local, now: Now) -> bool {
+        let Some((Queued::Write(request), ..)) = self.backlog.queue.front() else {
+            return false;
+        };
+        self.invite(self.needed_newcomers(request, local, now), now)
+    }
+
     /// Processes queued requests in order, until one must wait or the core's work budget for one input event is spent.
     pub(super) fn drain_backlog(
         &mut self,
@@ -199,6 +211,7 @@ impl Leading {
         let mut spent = 0;
         while spent < INPUT_BUDGET
             && self.can_drain_backlog(local)
+            && !self.invite_for_head(local, now)
             && let Some((queued, cost)) = self.backlog.pop()
         {
             spent += cost;

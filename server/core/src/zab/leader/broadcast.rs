@@ -338,8 +338,8 @@ impl Leading {
         let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &request.write {
             // The next round of pings admits the learners that the new config lists.
             self.ping_at = now.mono;
-            let last = self.stage.broadcast().map_or(Zxid::ZERO, Broadcast::last);
-            self.synced().chain(self.waiting_followers(last)).collect()
+            self.invited.clear();
+            self.synced().collect()
         } else {
             Vec::new()
         };

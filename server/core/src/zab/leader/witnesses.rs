@@ -84,7 +84,7 @@ impl Leading {
             let last_zxid = if let LinkState::AwaitWitnesses { last_zxid } = link.state {
                 Some(last_zxid)
             } else if link.state == LinkState::AwaitListing && link.may_have_lost_data {
-                // The reconfiguration that lists it may hold up all later commits until it is synchronized.
+                // The reconfiguration that lists it may hold up all later proposals until it is synchronized.
                 None
             } else {
                 continue;
