@@ -57,12 +57,14 @@ impl Routing {
     pub(crate) fn draw(operation: Operation, dice: &mut Dice) -> Self {
         let kinds = [Trust::MemberList, Trust::Secret, Trust::Certificates];
         let drawn = dice.pick(&kinds).unwrap_or(Trust::MemberList);
-        let trust = match operation {
+        let trust = if operation == Operation::Migration {
             // As the Kubernetes operator sets it.
-            Operation::Migration => Trust::AdmitsUnlisted,
+            Trust::AdmitsUnlisted
+        } else if operation == Operation::StaleLists && drawn == Trust::Certificates {
             // A certificate is not valid for the former host names in these lists.
-            Operation::StaleLists if drawn == Trust::Certificates => Trust::MemberList,
-            _ => drawn,
+            Trust::MemberList
+        } else {
+            drawn
         };
         let has_copied_id = trust != Trust::MemberList && dice.percent(50);
         let copied_id = dice.pick(&[1, 2, 3]).filter(|_| has_copied_id);

@@ -108,10 +108,10 @@ fn client_limits(cx: &Context) -> ClientLimits {
     }
 }
 
-pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -> PeerConfig {
-    let has_sites = cx.params.operation == Operation::Sites;
+/// Returns the committed config with which the machine `sid` starts.
+fn committed_config(cx: &Context, sid: u8, fs: &MemFs) -> Membership {
     let mut committed = read_config(fs, COMMITTED_FILE).unwrap_or_else(|| {
-        match has_sites && sid > cx.params.servers {
+        match cx.params.operation == Operation::Sites && sid > cx.params.servers {
             true => Membership::default(),
             false => membership(cx, sid),
         }
@@ -122,6 +122,12 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
             .retain(|sid, _| sid.0 == i64::from(forced.survivor));
         committed.version = forced.version;
     }
+    committed
+}
+
+pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -> PeerConfig {
+    let has_sites = cx.params.operation == Operation::Sites;
+    let committed = committed_config(cx, sid, fs);
     let proposed = read_config(fs, PROPOSED_FILE);
     let migrates = cx.params.operation == Operation::Migration && sid > cx.params.servers;
     let tick_ms = cx.params.tick_ms;
