@@ -59,6 +59,7 @@ mod sessions;
 mod settings;
 mod sites;
 mod spec_changes;
+mod stages;
 mod steady_state;
 mod stopping;
 mod storage_classes;

@@ -11,7 +11,7 @@ use super::rollback::{back_up, voters};
 use super::{check_restore, wait_image};
 use crate::checks::backups::{create_volume, on_volume, with_name};
 use crate::checks::lock_holder::with_lock_as;
-use crate::checks::sites::consistently;
+use crate::checks::stages::consistently;
 use crate::checks::tenants::Neighbours;
 use crate::checks::validation::set;
 use crate::checks::versions::{Versions, with_release};

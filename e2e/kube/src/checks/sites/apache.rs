@@ -15,9 +15,9 @@ use quorate_testkit::shell;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::eventually;
 use super::site::Site;
 use crate::CLIENT_PORT;
+use crate::checks::stages::eventually;
 
 pub(super) const ELECTION_PORT: u16 = 3888;
 

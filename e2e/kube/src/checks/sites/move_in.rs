@@ -7,10 +7,11 @@ use serde_json::json;
 
 use super::apache::{ApacheEnsemble, ELECTION_PORT, Machine, Settings};
 use super::diagnostics::explain;
+use super::on_host;
 use super::site::{Site, ids_of};
 use super::workload::Workload;
-use super::{consistently, eventually, on_host};
 use crate::checks::CheckContext;
+use crate::checks::stages::{consistently, eventually};
 
 const MOVABLE: &str = "VotesMovable";
 

@@ -5,9 +5,10 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::diagnostics::explain;
+use super::on_host;
 use super::site::{Site, ids_of};
 use super::workload::Workload;
-use super::{consistently, eventually, on_host};
+use crate::checks::stages::{consistently, eventually};
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, backups};
 use crate::zke::{uid, uids};

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::{admin, wait_for};
 use serde_json::Value;
 
-use super::STAGE_LIMIT;
 use super::site::Site;
 use crate::checks::ADMIN_PORT;
+use crate::checks::stages::STAGE_LIMIT;
 use crate::connect;
 use crate::watch::Watch;
 use crate::zke::uid;

@@ -10,9 +10,9 @@ use quorate_testkit::cluster::dns::CLUSTER_DOMAIN;
 use quorate_testkit::peers::admin;
 use serde_json::{Value, json};
 
-use super::{STAGE_LIMIT, eventually};
 use crate::checks::CheckContext;
 use crate::checks::plugin::plugin;
+use crate::checks::stages::{STAGE_LIMIT, eventually};
 use crate::checks::validation::set;
 use crate::zke::{Zke, condition};
 use crate::{CLIENT_PORT, Kubectl, install};

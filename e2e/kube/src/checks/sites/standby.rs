@@ -14,11 +14,12 @@ use serde_json::{Value, json};
 use super::diagnostics::explain;
 use super::site::{ENSEMBLE, Site, ids_of};
 use super::stretch::{DELAY, check_delay};
+use super::without_shared_operator;
 use super::workload::Workload;
-use super::{consistently, eventually, without_shared_operator};
 use crate::checks::CheckContext;
 use crate::checks::drill::run_drill;
 use crate::checks::plugin::{plugin, refused};
+use crate::checks::stages::{consistently, eventually};
 use crate::connect;
 use crate::zke::Zke;
 

@@ -11,13 +11,14 @@ use quorate_testkit::pki::Authority;
 use serde_json::{Value, json};
 
 use super::diagnostics::explain;
+use super::on_host;
 use super::site::{ENSEMBLE, Site, check_serves_with, ids_of};
 use super::standby::start_clients;
 use super::workload::Workload;
-use super::{eventually, on_host};
 use crate::checks::lock_holder::with_lock_as;
 use crate::checks::plugin::plugin;
 use crate::checks::released::{check_restore, wait_image};
+use crate::checks::stages::eventually;
 use crate::checks::tenants::Neighbours;
 use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
 use crate::checks::validation::set;
