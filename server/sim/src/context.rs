@@ -1,6 +1,8 @@
 //! State shared by all simulated servers and clients: event queue, random number generators, network, invariant
 //! checkers and trace.
 
+mod peers;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::{HistoryState, Recovery};

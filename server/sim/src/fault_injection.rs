@@ -5,6 +5,7 @@ use crate::endpoint::Host;
 use crate::event::Event;
 use crate::faults::{Fault, downtime_us, partition_us};
 use crate::queue::Us;
+use crate::routing::Trust;
 use crate::server::disk::Crash;
 use crate::workload::Mode;
 use crate::world::World;
@@ -22,6 +23,23 @@ pub(crate) fn links_between(some: &[u8], others: &[u8]) -> Vec<(Host, Host)> {
 }
 
 impl World {
+    /// Gives all servers the secret, and reconnects those that a reconfiguration has left out, so that they converge too.
+    pub(crate) fn admit_non_members(&mut self) {
+        if !self.cx.params.reconfigs || self.cx.routing.trust == Trust::Secret {
+            return;
+        }
+        self.cx.routing.trust = Trust::Secret;
+        let checks = &self.cx.checks;
+        let voters = checks.configs.voters(checks.history.last_committed());
+        let (members, others): (Vec<u8>, Vec<u8>) = self
+            .sids()
+            .into_iter()
+            .partition(|sid| voters.contains(sid));
+        for (from, to) in links_between(&others, &members) {
+            self.cx.net.reset_between(&mut self.cx.q, from, to, 0);
+        }
+    }
+
     pub(crate) fn crash(&mut self, sid: u8, crash: Crash, down_us: Option<Us>) {
         let down_us = down_us.unwrap_or_else(|| downtime_us(&mut self.cx.dice));
         if let Some(server) = self.servers.get_mut(&sid) {

@@ -11,8 +11,9 @@ use zk_storage::mem_fs::MemFs;
 
 use crate::invariants::ledger::{Exception, writes_of};
 use crate::invariants::{CheckResult, ensure};
+use crate::parameters::{ENSEMBLE_LEN, STRANGER};
 use crate::queue::Us;
-use crate::routing::{ENSEMBLE_LEN, STRANGER, StaleName};
+use crate::routing::StaleName;
 use crate::server::disk::Crash;
 use crate::world::World;
 

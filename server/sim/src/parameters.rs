@@ -8,7 +8,6 @@ use crate::dice::Dice;
 use crate::keeper_rollout::Rollout;
 use crate::limits::{AMPLE_BYTES, MULTI_READ_BYTES, TXN_BYTES};
 use crate::link_faults::LinkFaults;
-use crate::routing::{ENSEMBLE_LEN, STRANGER};
 use crate::sim_bug::SimBug;
 use crate::storage_options::StorageOptions;
 
@@ -113,6 +112,12 @@ const DISK_FAULTS_SALT: u64 = 0x6469_736b_7320_6c6f;
 
 /// Seed salt for the random stream of everything that concerns ClickHouse Keeper's extensions.
 const KEEPER_SALT: u64 = 0x6b65_6570_6572_2121;
+
+/// The number of machines of each ensemble in a run with neighbours: three voters and an observer.
+pub(crate) const ENSEMBLE_LEN: u8 = 4;
+
+/// The machine that has a copy of the first ensemble's configuration in such a run, but none of its credentials.
+pub(crate) const STRANGER: u8 = 2 * ENSEMBLE_LEN + 1;
 
 /// Seed salt for the random stream that decides how servers recognize each other.
 const TRUST_SALT: u64 = 0x74_7275_7374;

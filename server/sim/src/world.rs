@@ -22,7 +22,6 @@ use crate::context::Context;
 use crate::dice::Dice;
 use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::{DrillStep, Event};
-use crate::fault_injection::links_between;
 use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::FailoverExpectation;
 use crate::invariants::liveness::RECOVERY_MAX_US;
@@ -31,7 +30,7 @@ use crate::keeper_rollout::{KeeperSwitches, Rollout};
 use crate::net::Net;
 use crate::parameters::{Operation, Parameters, RunConfig};
 use crate::queue::{Queue, Us};
-use crate::routing::{Routing, Trust};
+use crate::routing::Routing;
 use crate::server::Server;
 use crate::server::disk::{Crash, Interrupt};
 use crate::sim_bug::SimBug;
@@ -267,23 +266,6 @@ impl World {
         self.run_for(POST_RECOVERY_US)?;
         self.converge()?;
         self.read_back()
-    }
-
-    /// Gives all servers the secret, and reconnects those that a reconfiguration has left out, so that they converge too.
-    fn admit_non_members(&mut self) {
-        if !self.cx.params.reconfigs || self.cx.routing.trust == Trust::Secret {
-            return;
-        }
-        self.cx.routing.trust = Trust::Secret;
-        let checks = &self.cx.checks;
-        let voters = checks.configs.voters(checks.history.last_committed());
-        let (members, others): (Vec<u8>, Vec<u8>) = self
-            .sids()
-            .into_iter()
-            .partition(|sid| voters.contains(sid));
-        for (from, to) in links_between(&others, &members) {
-            self.cx.net.reset_between(&mut self.cx.q, from, to, 0);
-        }
     }
 
     /// Returns the ids of the servers that are running or will restart.
