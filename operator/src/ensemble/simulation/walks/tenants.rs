@@ -349,9 +349,9 @@ fn random_walks_with_tenants_and_administrator_mistakes_keep_roots_apart_and_con
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_in_the_fencing_adoption_and_deletion_of_tenants() {
     for (mutant, symptom, hint) in [
-        (Mutant::IgnoresRegistryVersion, "after its release", 0),
+        (Mutant::IgnoresRegistryVersion, "after its release", 2),
         (Mutant::AdoptsAnyRoot, "without consent", 0),
-        (Mutant::DeletesRetainedRoot, "deletes /", 0),
+        (Mutant::DeletesRetainedRoot, "deletes /", 5),
     ] {
         check_caught(mutant, symptom, hint, walk);
     }

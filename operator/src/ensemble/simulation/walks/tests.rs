@@ -41,7 +41,7 @@ fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
 fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early() {
     check_mutants([
         (Mutant::ShrinksFirst, Faults, "is scaled away", 1),
-        (Mutant::RestartsAtOnce, Faults, "is away", 7),
+        (Mutant::RestartsAtOnce, Faults, "is away", 8),
     ]);
 }
 
@@ -49,8 +49,8 @@ fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early(
 #[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
     check_mutants([
-        (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 136),
-        (Mutant::IgnoresLag, Faults, "=True, but", 2),
+        (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 145),
+        (Mutant::IgnoresLag, Faults, "=True, but", 19),
     ]);
 }
 
@@ -62,13 +62,13 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
             Mutant::BootstrapsAnyEmptyServer,
             Faults,
             "after the first election",
-            1,
+            6,
         ),
         (
             Mutant::RecoversWhileUnreachable,
             Faults,
             "a quorum has data",
-            121,
+            153,
         ),
     ]);
 }
@@ -78,7 +78,7 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
 fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned_objects() {
     check_mutants([
         (Mutant::AdoptsCopies, Mistakes, "dials the original", 6),
-        (Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 8),
+        (Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 14),
     ]);
 }
 
@@ -96,7 +96,7 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
             Mutant::DelegatesRetention("whenScaled"),
             Mistakes,
             "did not ask",
-            4,
+            15,
         ),
     ]);
 }
@@ -106,7 +106,7 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
 fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
     check_mutants([
         (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 26),
-        (Mutant::SkipsTrial, Faults, "a bad template", 36),
+        (Mutant::SkipsTrial, Faults, "a bad template", 165),
     ]);
 }
 
@@ -114,7 +114,7 @@ fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
 #[ignore = "a search that CI runs"]
 fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs() {
     check_mutants([
-        (Mutant::IgnoresSecrets, Mistakes, "does not start", 101),
+        (Mutant::IgnoresSecrets, Mistakes, "does not start", 122),
         (Mutant::IgnoresDeletedClaims, Mistakes, "volume is gone", 61),
     ]);
 }
@@ -122,7 +122,7 @@ fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs()
 #[test]
 #[ignore = "a search that CI runs"]
 fn simulation_detects_an_injected_bug_that_lets_old_servers_restart_after_a_migration() {
-    check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 28)]);
+    check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 41)]);
 }
 
 #[test]
