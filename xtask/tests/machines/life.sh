@@ -147,7 +147,7 @@ install_server() {
     # A small disk, which the test can fill.
     on "$1" "mount -t tmpfs -o size=256m,mode=750,uid=\$(id -u quorate) tmpfs /var/lib/quorate"
     { block 'Install three machines' 2 && echo "${2:-}"; } | on "$1" 'cat >/etc/quorate/zoo.cfg'
-    on "$1" "$(block 'Install three machines' 3 | sed "s/^echo 1 /echo $1 /")" >/dev/null
+    on "$1" "cd '$scratch'; $(block 'Install three machines' 3 | sed "s/^echo 1 /echo $1 /")" >/dev/null
 }
 
 serving() { eventually prints 2 'quorate ensemble' "^$1/$1 voters serve clients"; }
@@ -162,6 +162,16 @@ replace_all() {
         on "$id" "$(block 'Upgrade and roll back' "$1")"
         on "$id" "$(block 'Restart a server' 1)"
         eventually prints 2 'quorate ensemble' "^$id +(follower|leader) .* ${version#quorate } "
+        serving 3
+    done
+}
+
+# edit_all SED: edits zoo.cfg, and restarts the servers one at a time.
+edit_all() {
+    local id
+    for id in 2 3 4; do
+        on "$id" "sed -i '$1' /etc/quorate/zoo.cfg"
+        on "$id" "$(block 'Restart a server' 1)"
         serving 3
     done
 }
@@ -219,9 +229,9 @@ scrape 's/zk3.example.com:8080/&, zk4.example.com:8080/'
 
 step remove a server
 scrape 's/zk1.example.com:8080, //'
-for id in 2 3 4; do on $id 'sed -i /^server.1=/d /etc/quorate/zoo.cfg'; done
 prints 2 "$(block 'Add or remove a server' 2)" 'the voters are 2, 3, 4$'
 on 1 "$(block 'Add or remove a server' 3)"
+for id in 2 3 4; do on $id 'sed -i /^server.1=/d /etc/quorate/zoo.cfg'; done
 serving 3
 eventually query 'ensemble:zk_config_voters:last == 3'
 
@@ -231,8 +241,14 @@ mkfifo session
 exec 3>session
 echo 'create -e /session alive' >&3
 eventually prints 2 'quorate cli get /session' '^alive$'
+edit_all '/^quorate.secretFile/a portUnification=true'
+edit_all '/^quorate.secretFile/a sslQuorum=false'
+edit_all '/^quorate.secretFile/d; /^portUnification/d; /^sslQuorum/d'
 replace_all 2 earlier
 replace_all 1 current
+edit_all '/^dataDir/a quorate.secretFile=/etc/quorate/secret\nportUnification=true\nsslQuorum=false'
+edit_all '/^sslQuorum/d'
+edit_all '/^portUnification/d'
 echo 'set /session kept' >&3
 eventually prints 2 'quorate cli get /session' '^kept$'
 echo quit >&3
