@@ -77,7 +77,12 @@ impl World {
                 self.silent_losses = 0;
                 self.next_step(4_000 * self.cx.params.heartbeat_timeout_ms, DrillStep::Next);
             }
-            DrillStep::Next if self.all_serve() => self.begin_drill(),
+            DrillStep::Next
+                if self.all_serve()
+                    && !(self.cx.routing.is_behind_nat && self.has_stale_names()) =>
+            {
+                self.begin_drill()
+            }
             DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
             DrillStep::Restart(left) => return self.restart(left),
             DrillStep::Leave(left) => return self.leave(left),

@@ -181,7 +181,8 @@ impl World {
             return;
         };
         let to = self.cx.dice.percent(50).then_some(sid);
-        let timeout_ms = self.cx.dice.between(5, 400);
+        // Short timeouts abort a transfer while requests are queued behind it.
+        let timeout_ms = self.cx.dice.log_uniform(1, 400);
         let event = Event::Transfer {
             sid: leader,
             to,

@@ -34,6 +34,8 @@ pub(crate) struct Routing {
     pub has_ensemble_ids: bool,
     /// The server id of the stranger: its own, or a member's.
     pub stranger_id: u8,
+    /// Whether votes come from addresses at which their senders do not listen, so that only names can be dialed.
+    pub is_behind_nat: bool,
     /// The stale record that a machine has for a server id.
     pub stale_names: BTreeMap<(u8, u8), StaleName>,
     /// The pairs of machines that have an election connection, in both orders.
@@ -59,6 +61,7 @@ impl Routing {
             trust,
             has_ensemble_ids: dice.percent(60),
             stranger_id: copied_id.unwrap_or(STRANGER),
+            is_behind_nat: dice.percent(30) && operation != Operation::Neighbours,
             stale_names: BTreeMap::new(),
             connected: BTreeSet::new(),
         }

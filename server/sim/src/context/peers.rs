@@ -102,7 +102,8 @@ impl Context {
     pub(crate) fn dial_targets(&self, from: u8, id: u8) -> Vec<u8> {
         let greets = |machine: &u8| !self.params.like_apache.contains(machine);
         let sources = self.connected_as(from, id);
-        let sources = sources.filter(|other| greets(other) && greets(&from));
+        let sources =
+            sources.filter(|other| greets(other) && greets(&from) && !self.routing.is_behind_nat);
         let is_reachable = |to: &u8| {
             self.net.reachable(Host::Server(from), Host::Server(*to))
                 && self.connection(from, *to).is_some()

@@ -15,6 +15,8 @@ const ROUNDS_MAX: usize = 16;
 #[derive(Debug)]
 enum Command {
     Start(Vec<u8>),
+    /// Lets the running members found an ensemble, in the belief that no absent one has data.
+    Initialize,
     AcceptLoss(u8),
     /// Runs `accept-loss` on all members at once, as a configuration tool does.
     AcceptLossEverywhere,
@@ -79,6 +81,7 @@ impl Administrator<'_> {
             {
                 Some(Command::Start(machines(&absent)))
             }
+            Some(Blocker::FirstStart { .. }) if self.percent(70) => Some(Command::Initialize),
             Some(Blocker::FirstStart { absent }) => Some(Command::Start(machines(&absent))),
             Some(Blocker::MissingWitness { incomplete, .. }) => machines(&incomplete)
                 .first()
@@ -101,6 +104,11 @@ impl Administrator<'_> {
         self.note(0, &format!("{command:?}"));
         match command {
             Command::Start(machines) => self.start(machines),
+            Command::Initialize => {
+                for sid in self.members.clone() {
+                    self.send(sid, Input::Bootstrap)?;
+                }
+            }
             Command::Keep(kept) => {
                 let others = &self.members - &[kept].into();
                 self.stop(others.clone())?;
@@ -121,13 +129,16 @@ impl Administrator<'_> {
     }
 
     fn accept_loss(&mut self, sid: u8) -> CheckResult {
-        let cx = &mut self.world.cx;
-        cx.checks.counts.losses_accepted += 1;
+        self.world.cx.checks.counts.losses_accepted += 1;
+        self.send(sid, Input::AcceptLoss)
+    }
+
+    fn send(&mut self, sid: u8, input: Input) -> CheckResult {
         let Some(server) = self.world.servers.get_mut(&sid) else {
             return Ok(());
         };
-        server.run(cx, |peer, now, out| {
-            peer.handle(now, Input::AcceptLoss, out)
+        server.run(&mut self.world.cx, |peer, now, out| {
+            peer.handle(now, input, out)
         })
     }
 
