@@ -7,7 +7,7 @@ use quorate_testkit::peers::Connection;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::world::{EAST, World, create, has, post, survey, version};
+use super::world::{EAST, World, create, has, post, register, registry, survey, version};
 use super::{epoch, primary_and_standby, wait_fenced};
 use crate::forced_recovery::wait_in_log;
 use crate::process::{Server, quorate, wait_for};
@@ -192,18 +192,40 @@ fn primary_waits_for_its_standby_but_a_promoted_site_not_for_the_one_that_it_rep
     }
 }
 
+/// Runs the `command` from a blocker's message beside `server`, and returns whether it has succeeded.
+fn confirm(server: &Server, command: &str) -> bool {
+    let mut confirm = quorate();
+    confirm.args(command.split(' ').skip(1));
+    confirm.env("QUORATE_ADMIN", format!("http://{}", server.admin));
+    confirm.output().unwrap().status.success()
+}
+
+#[test]
+fn only_voter_whose_standby_is_down_serves_after_the_command_that_it_names() {
+    let world = World::new();
+    let east = world.start_voters(&[11], "");
+    let west = world.start_standby(&[21], &[11]);
+    create(&east[0], "/before");
+    let sites = registry("one", &[("east", &[11]), ("west", &[21])]);
+    register(&world, &[&west[0], &east[0]], &sites);
+    west.into_iter().chain(east).for_each(Server::kill);
+
+    let mut primary = world.start(11, &world.members(&[11]));
+    let status = wait_blocked(&primary, "awaiting-site");
+    assert!(confirm(
+        &primary,
+        status["blocker"]["command"].as_str().unwrap()
+    ));
+    primary.wait_serving();
+    assert!(has(&primary, "/before"));
+}
+
 #[test]
 fn primary_whose_standby_is_down_serves_after_the_command_that_it_names() {
     let world = World::new();
     let (east, west) = primary_and_standby(&world);
     west.into_iter().chain(east).for_each(Server::kill);
     let mut east = [11, 12].map(|id| world.start(id, &world.members(&EAST)));
-    let confirm = |server: &Server, command: &str| {
-        let mut confirm = quorate();
-        confirm.args(command.split(' ').skip(1));
-        confirm.env("QUORATE_ADMIN", format!("http://{}", server.admin));
-        confirm.output().unwrap().status.success()
-    };
     let mut command = String::new();
     for server in &east {
         let status = wait_blocked(server, "awaiting-site");
