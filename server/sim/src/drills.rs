@@ -276,11 +276,4 @@ impl World {
                 .insert((other, sid), StaleName { until, machine });
         }
     }
-
-    fn send_input(&mut self, sid: u8, input: Input) -> CheckResult {
-        match self.servers.get_mut(&sid) {
-            Some(server) => server.run(&mut self.cx, |peer, now, out| peer.handle(now, input, out)),
-            None => Ok(()),
-        }
-    }
 }

@@ -113,14 +113,14 @@ const DISK_FAULTS_SALT: u64 = 0x6469_736b_7320_6c6f;
 /// Seed salt for the random stream of everything that concerns ClickHouse Keeper's extensions.
 const KEEPER_SALT: u64 = 0x6b65_6570_6572_2121;
 
+/// Seed salt for the random stream that decides how servers recognize each other.
+const TRUST_SALT: u64 = 0x74_7275_7374;
+
 /// The number of machines of each ensemble in a run with neighbours: three voters and an observer.
 pub(crate) const ENSEMBLE_LEN: u8 = 4;
 
 /// The machine that has a copy of the first ensemble's configuration in such a run, but none of its credentials.
 pub(crate) const STRANGER: u8 = 2 * ENSEMBLE_LEN + 1;
-
-/// Seed salt for the random stream that decides how servers recognize each other.
-const TRUST_SALT: u64 = 0x74_7275_7374;
 
 /// The parameters of one run, drawn from its seed. Each seed enables its own subset of the faults (swarm testing), so
 /// that frequent faults do not mask rare combinations.

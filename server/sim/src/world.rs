@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use zk_core::Database;
+use zk_core::{Database, Input};
 use zk_wire::SessionId;
 use zk_wire::client::Request;
 
@@ -683,6 +683,14 @@ impl World {
         };
         let result = server.handle_event(&mut self.cx, event);
         self.handle_interrupt(sid, result)
+    }
+
+    /// Passes `input` to the core of server `sid`, if it runs.
+    pub(crate) fn send_input(&mut self, sid: u8, input: Input) -> CheckResult {
+        match self.servers.get_mut(&sid) {
+            Some(server) => server.run(&mut self.cx, |peer, now, out| peer.handle(now, input, out)),
+            None => Ok(()),
+        }
     }
 
     /// Crashes server `sid` if `result` is an injected crash. Returns the error if it is an invariant violation.

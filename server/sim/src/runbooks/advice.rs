@@ -106,7 +106,7 @@ impl Administrator<'_> {
             Command::Start(machines) => self.start(machines),
             Command::Initialize => {
                 for sid in self.members.clone() {
-                    self.send(sid, Input::Bootstrap)?;
+                    self.world.send_input(sid, Input::Bootstrap)?;
                 }
             }
             Command::Keep(kept) => {
@@ -130,16 +130,7 @@ impl Administrator<'_> {
 
     fn accept_loss(&mut self, sid: u8) -> CheckResult {
         self.world.cx.checks.counts.losses_accepted += 1;
-        self.send(sid, Input::AcceptLoss)
-    }
-
-    fn send(&mut self, sid: u8, input: Input) -> CheckResult {
-        let Some(server) = self.world.servers.get_mut(&sid) else {
-            return Ok(());
-        };
-        server.run(&mut self.world.cx, |peer, now, out| {
-            peer.handle(now, input, out)
-        })
+        self.world.send_input(sid, Input::AcceptLoss)
     }
 
     /// Runs `accept-loss` on all members almost simultaneously, and checks that at least one of them keeps its history.

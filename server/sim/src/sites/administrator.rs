@@ -281,10 +281,9 @@ impl Sites<'_> {
             matches!(blocker, Some(Blocker::SilentSite { .. }))
         };
         let waiting: Vec<u8> = all_servers().filter(waits).collect();
-        for server in (self.world.servers.values_mut()).filter(|s| waiting.contains(&s.sid)) {
-            server.run(&mut self.world.cx, |peer, now, out| {
-                peer.handle(now, Input::Site(SiteInput::NoPromotion), out);
-            })?;
+        for sid in &waiting {
+            self.world
+                .send_input(*sid, Input::Site(SiteInput::NoPromotion))?;
         }
         Ok(!waiting.is_empty())
     }
