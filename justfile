@@ -100,16 +100,16 @@ fix:
     cargo update --workspace --manifest-path {{ fuzzer }}
     just crds
 
-# Run the tests of each crate, also those of the tools and those that need other programs; FILTER selects.
+# Run the tests of each crate with all cases, also those of the tools and those that need other programs; FILTER selects.
 [group('tests')]
-unit filter="": (_unit "all()" filter)
+unit filter="": (_unit exhaustive "all()" filter)
 
-# Run the part of `unit` that `cargo test` leaves out.
+# Run the test targets of `unit` that `cargo test` leaves out.
 [private]
-unit-tools: (_unit ("binary(programs) | package(/" + tools + "$/)") "")
+unit-tools: (_unit "" ("binary(programs) | package(/" + tools + "$/)") "")
 
-_unit selection filter: build
-    {{ nextest }} {{ exhaustive }} --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
+_unit config selection filter: build
+    {{ nextest }} {{ config }} --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
 
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":

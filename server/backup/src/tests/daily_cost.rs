@@ -83,7 +83,7 @@ async fn run(has_writes: bool) {
 }
 
 #[tokio::test]
-#[ignore = "a long simulation that CI runs"]
+#[ignore = "a long simulation, which `./run unit` runs"]
 async fn daily_uploaded_and_stored_bytes_do_not_grow_with_write_every_30_seconds() {
     run(true).await;
 }

@@ -173,7 +173,7 @@ fn clients_stay_connected_and_make_progress_in_degraded_ensembles() {
 }
 
 #[test]
-#[ignore = "a long simulation that CI runs"]
+#[ignore = "a long simulation, which `./run unit` runs"]
 fn slow_and_stalled_clients_cost_only_themselves() {
     let mut counts = Counts::default();
     for seed in 1..=6 {

@@ -78,7 +78,7 @@ fn random_walks_with_an_absent_backup_pod_claim_no_missing_write() {
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_conceal_a_gap_in_the_backup() {
     check_caught(HidesGaps, "is lost", 0, walk);
 }

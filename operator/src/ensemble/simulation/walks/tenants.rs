@@ -346,7 +346,7 @@ fn random_walks_with_tenants_and_administrator_mistakes_keep_roots_apart_and_con
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_in_the_fencing_adoption_and_deletion_of_tenants() {
     for (mutant, symptom, hint) in [
         (Mutant::IgnoresRegistryVersion, "after its release", 2),

@@ -37,7 +37,7 @@ fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early() {
     check_mutants([
         (Mutant::ShrinksFirst, Faults, "is scaled away", 1),
@@ -46,7 +46,7 @@ fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early(
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
     check_mutants([
         (Mutant::IgnoresLag, Faults, "is stopped, so the quorum", 145),
@@ -55,7 +55,7 @@ fn simulation_detects_an_injected_bug_that_counts_a_lagging_voter_as_in_sync() {
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_existing_data() {
     check_mutants([
         (
@@ -74,7 +74,7 @@ fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_exi
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned_objects() {
     check_mutants([
         (Mutant::AdoptsCopies, Mistakes, "dials the original", 6),
@@ -83,7 +83,7 @@ fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
     check_mutants([
         (
@@ -102,7 +102,7 @@ fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
     check_mutants([
         (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 26),
@@ -111,7 +111,7 @@ fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs() {
     check_mutants([
         (Mutant::IgnoresSecrets, Mistakes, "does not start", 122),
@@ -120,7 +120,7 @@ fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs()
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_an_injected_bug_that_lets_old_servers_restart_after_a_migration() {
     check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 41)]);
 }

@@ -424,7 +424,7 @@ fn random_changes_of_the_password_and_of_tls_never_keep_two_servers_from_connect
 }
 
 #[test]
-#[ignore = "a search that CI runs"]
+#[ignore = "a long search, which `./run unit` runs"]
 fn simulation_detects_injected_bugs_in_the_cross_cluster_lease_and_bootstrap_checks() {
     for (mutant, symptom, hint) in [
         (Mutant::NoLease, "is away", 1),
