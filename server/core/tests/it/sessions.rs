@@ -211,6 +211,31 @@ fn first_ephemeral_upgrades_a_local_session_to_global() {
     }
 }
 
+/// The reconnect has not moved the session, so the replies to its earlier requests would reach the new connection.
+#[test]
+fn reconnect_that_overtakes_the_upgrade_of_its_session_is_refused() {
+    for to in [2, 3, 4] {
+        let mut c = four(UPGRADING);
+        let (old, session) = c.connect(1, None);
+        for sid in [1, 2] {
+            c.pause(sid);
+        }
+        c.send(1, old, 1, create("/e", 1));
+        let new = c.begin_to_connect(to, Some(&session));
+        if to == 2 {
+            c.resume(2, |_| {});
+        }
+        c.run(10);
+        c.resume(1, |_| {});
+        c.run(10);
+        assert_eq!(c.status(3).ephemerals, 1, "the upgrade has arrived");
+        let Some(ClientEvent::Frame(frame)) = c.take(new).first().cloned() else {
+            panic!("server {to} does not answer");
+        };
+        assert!(refused(&ConnectResponse::decode(frame).unwrap()), "{to}");
+    }
+}
+
 #[test]
 fn local_session_cannot_create_ephemerals_if_upgrading_is_disabled() {
     let mut c = four(LOCAL);

@@ -43,7 +43,12 @@ pub(super) enum SyncWaiter {
     Reconnect(LinkId, SessionId),
     /// A session that reconnected to this server. It resumes once the requests of its earlier connections are applied
     /// or rejected.
-    Session(ReconnectingClient),
+    Session {
+        client: ReconnectingClient,
+        /// Whether the session was alive when the reconnect arrived. If the upgrade of a local session creates it only
+        /// later, the reconnect has not fenced the requests of the earlier connection, and must fail.
+        is_valid: bool,
+    },
 }
 
 impl SyncWaiter {
@@ -51,7 +56,7 @@ impl SyncWaiter {
     pub(super) fn link(self) -> Option<LinkId> {
         match self {
             Self::Learner(link) | Self::Reconnect(link, _) => Some(link),
-            Self::Client(_) | Self::Session(_) => None,
+            Self::Client(_) | Self::Session { .. } => None,
         }
     }
 }
@@ -247,7 +252,7 @@ impl Broadcast {
             SyncWaiter::Client(_) | SyncWaiter::Learner(_) => return after,
             _ if self.proposals.len() > SEARCHED_PROPOSALS_MAX => return after,
             SyncWaiter::Reconnect(_, session) => session,
-            SyncWaiter::Session(who) => who.session,
+            SyncWaiter::Session { client, .. } => client.session,
         };
         let own = self
             .proposals
@@ -579,13 +584,13 @@ fn answer_sync(
 ) {
     match waiter {
         SyncWaiter::Client(conn) => local.clients.complete_sync(&local.db, conn, out),
-        SyncWaiter::Session(who) => {
+        SyncWaiter::Session { client, is_valid } => {
             // Restart the session timeout, because the client receives its connect response only now.
-            let is_alive = b.sessions.touch(who.session, who.timeout_ms, now.mono)
-                || local
-                    .local_sessions
-                    .touch(who.session, who.timeout_ms, now.mono);
-            local.settle_session(who.conn, is_alive, out);
+            let (session, timeout_ms) = (client.session, client.timeout_ms);
+            let is_alive = is_valid
+                && (b.sessions.touch(session, timeout_ms, now.mono)
+                    || local.local_sessions.touch(session, timeout_ms, now.mono));
+            local.settle_session(client.conn, is_alive, out);
         }
         SyncWaiter::Learner(link) | SyncWaiter::Reconnect(link, _) => out.push(Output::ToLink {
             link,

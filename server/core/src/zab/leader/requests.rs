@@ -81,7 +81,7 @@ impl Leading {
         if self.is_inactive() {
             return;
         }
-        self.move_session(
+        let is_valid = self.move_session(
             (client.session, client.timeout_ms),
             Owner::Leader,
             local,
@@ -92,7 +92,7 @@ impl Leading {
         local.clients.revalidated(client.conn, move_id);
         // Sync even before rejecting the session: a leader that was paused may not know the sessions that its successor
         // created.
-        self.sync(SyncWaiter::Session(client), local, now, out);
+        self.sync(SyncWaiter::Session { client, is_valid }, local, now, out);
     }
 
     /// Resumes a local session, which only this server knows, once the requests of its earlier connections are
@@ -104,7 +104,8 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) {
-        self.sync(SyncWaiter::Session(client), local, now, out);
+        let is_valid = true;
+        self.sync(SyncWaiter::Session { client, is_valid }, local, now, out);
     }
 
     /// Extends a session's expiry time. Returns false if the session does not exist or is closing.
