@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use quorate_lab::lab::{Lab, alarms};
 use quorate_testkit::client_program::Program;
 use quorate_testkit::peers::client::{NO_AUTH, NO_NODE, create_op};
-use quorate_testkit::peers::{Client, Kind, Settings, apache, programs, quorate};
+use quorate_testkit::peers::{Client, Kind, Settings, apache, files, programs, quorate};
 use quorate_testkit::shell;
 use zk_wire::client::request::NO_TTL;
 use zk_wire::client::{CreateOp, CreateRequest, MultiOp, MultiResult, Request};
@@ -53,6 +53,16 @@ fn create(path: &str, op: CreateOp) -> (CreateRequest, CreateOp) {
         ttl_ms: NO_TTL,
     };
     (create, op)
+}
+
+/// Apache leaves an empty log if it is stopped while it creates one, and older releases then do not start (ZOOKEEPER-2332).
+fn remove_empty_logs(data_directory: &Path) -> Result<()> {
+    for log in files::numbered(&data_directory.join("version-2"), "log.")? {
+        if fs::metadata(&log)?.len() == 0 {
+            fs::remove_file(log)?;
+        }
+    }
+    Ok(())
 }
 
 impl Replacement<'_> {
@@ -101,6 +111,8 @@ impl Replacement<'_> {
         server.terminate()?;
         if empties {
             server.empty()?;
+        } else if (server.kind, kind) == (Kind::Apache, Kind::Apache) {
+            remove_empty_logs(&server.data_directory())?;
         }
         server.become_kind(kind)?;
         self.lab.ensemble.configure()?;
