@@ -211,7 +211,8 @@ fn first_ephemeral_upgrades_a_local_session_to_global() {
     }
 }
 
-/// The reconnect has not moved the session, so the replies to its earlier requests would reach the new connection.
+/// The reconnect reaches the leader before the createSession of the upgrade. If the client were accepted, its new
+/// connection would get the replies to the requests of the old one.
 #[test]
 fn reconnect_that_overtakes_the_upgrade_of_its_session_is_refused() {
     for to in [2, 3, 4] {

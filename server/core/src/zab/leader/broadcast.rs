@@ -45,8 +45,9 @@ pub(super) enum SyncWaiter {
     /// or rejected.
     Session {
         client: ReconnectingClient,
-        /// Whether the session was alive when the reconnect arrived. If the upgrade of a local session creates it only
-        /// later, the reconnect has not fenced the requests of the earlier connection, and must fail.
+        /// Whether the leader knew the session when the reconnect arrived; if not, the client is refused. A local
+        /// session that another server is upgrading can become known during the sync. Accepting its client then would
+        /// send the replies to the old connection's requests to the new connection.
         is_valid: bool,
     },
 }
