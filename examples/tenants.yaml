@@ -11,10 +11,6 @@ spec:
   tenants:
     # Other namespaces that may have tenants. Their ZkTenants set ensemble.namespace.
     namespaces: [search]
-    # Keeps clients from changing the ACL of /.
-    protectRoot: true
-    # Keeps clients from closing each other's sessions.
-    protectSessions: true
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: ZkTenant

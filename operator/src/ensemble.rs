@@ -138,6 +138,7 @@ async fn run_stages<M: Members>(
         return report::blocked(context, &object, invalid.into()).await;
     }
     let ensemble = ensemble.with_free_observer_ids(&observed);
+    let ensemble = backup::with_held_pruning(ensemble, &object, &observed);
     let now = (context.clock)();
     let plan = plan::plan(&ensemble, &observed, now);
     #[cfg(test)]

@@ -271,6 +271,7 @@ pub(crate) fn voter(
             duplicate_id: None,
             capacity: None,
             leader_changes: Vec::new(),
+            protects_sessions: Some(true),
             is_previous_release: false,
             blocker: None,
             instance_id: "first".to_owned(),

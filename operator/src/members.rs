@@ -20,6 +20,7 @@ use quorate_admin::balance::{
 };
 use quorate_admin::client::{Call, Reply};
 use quorate_admin::commands::{self, ErrorBody, TransferRequest};
+use quorate_admin::session_protection::ProtectionReply;
 use quorate_admin::site::{REGISTRY_PATH, RegistryWrite, SURVEY_PATH, Survey, SurveyRequest};
 use quorate_admin::tenant::{Registry, RootClaim, TENANTS_PATH, TenantReply, TenantRequest};
 use quorate_admin::{ADMIN_PORT, BACKUP_PATH, BACKUP_PORT, BackupPage};
@@ -176,6 +177,14 @@ pub trait Members: Send + Sync + 'static {
         request: ShedRequest,
     ) -> impl Future<Output = Result<ShedReply, MemberCommandError>> + Send;
 
+    /// Tells the server at `ip` to turn the protection of new sessions on or off.
+    fn protect_sessions(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        enabled: bool,
+    ) -> impl Future<Output = Result<ProtectionReply, MemberCommandError>> + Send;
+
     /// Fetches the version of the registry of tenants, and the user name for `claim`, from the server at `ip`.
     fn tenant_registry(
         &self,
@@ -297,6 +306,21 @@ impl Members for HttpMembers {
             Call::post_json(SHED_PATH, &request),
             credential,
             SHED_TIMEOUT,
+        )
+        .await
+    }
+
+    async fn protect_sessions(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        enabled: bool,
+    ) -> Result<ProtectionReply, MemberCommandError> {
+        request_json(
+            admin(ip),
+            Call::protect_sessions(enabled),
+            credential,
+            STATUS_TIMEOUT,
         )
         .await
     }

@@ -190,7 +190,7 @@ fn chart_policy_denies_a_deletion_that_would_cascade_to_retained_volumes() {
 }
 
 #[test]
-fn chart_policy_warns_on_deleting_a_voting_site_and_on_open_load_balancers() {
+fn chart_policy_warns_on_deleting_a_voting_site() {
     let policy = file("charts/quorate-operator/templates/site-policy.yaml");
     let (_, rules) = policy.split_once("  validations:\n").unwrap();
     let (rules, _) = rules.split_once("\n---\n").unwrap();
@@ -200,30 +200,20 @@ fn chart_policy_warns_on_deleting_a_voting_site_and_on_open_load_balancers() {
         let sites: Vec<Value> = ["own", "other"].iter().zip(votes).map(site).collect();
         json!({"spec": {}, "status": {"site": {"name": "own", "sites": sites}}})
     };
-    let with_services = |services: Value| json!({"spec": {"site": {"podServices": services}}});
-    let open = with_services(json!({"type": "LoadBalancer"}));
-    let restricted = json!({"type": "LoadBalancer", "sourceRanges": ["10.0.0.0/8"]});
-    for (operation, object, is_silent) in [
-        ("DELETE", with_votes(&[true, true]), false),
-        ("DELETE", with_votes(&[true, false]), false),
-        ("DELETE", with_votes(&[false, true]), true),
-        ("DELETE", with_votes(&[true]), true),
-        ("UPDATE", with_votes(&[true, true]), true),
-        ("DELETE", open.clone(), true),
-        ("CREATE", open, false),
-        ("CREATE", with_services(restricted), true),
-        ("CREATE", with_services(json!({"type": "ClusterIP"})), true),
+    for (votes, is_silent) in [
+        (&[true, true][..], false),
+        (&[true, false], false),
+        (&[false, true], true),
+        (&[true], true),
     ] {
         let builder = VapEvaluator::builder().request(AdmissionRequest {
-            operation: operation.to_owned(),
+            operation: "DELETE".to_owned(),
             ..AdmissionRequest::default()
         });
-        let builder = match operation {
-            "DELETE" => builder.old_object(object.clone()),
-            _ => builder.object(object.clone()),
-        };
-        let results = builder.build().evaluate(&rules);
-        let passed = results.iter().all(|result| result.passed);
-        assert_eq!(passed, is_silent, "{operation} {object}: {results:?}");
+        let results = builder
+            .old_object(with_votes(votes))
+            .build()
+            .evaluate(&rules);
+        assert_eq!(results[0].passed, is_silent, "{votes:?}");
     }
 }

@@ -104,7 +104,7 @@ pub async fn transfer(
         target: target.map(i64::from),
     });
     let timeout = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
-    let reply = send_as_local(cluster, (namespace, pod), call, timeout).await?;
+    let reply = send_as_administrator(cluster, (namespace, pod), call, timeout).await?;
     read_transfer(&reply).map_err(|why| refused(pod, why))
 }
 
@@ -148,7 +148,7 @@ async fn request_json<T: DeserializeOwned>(
     call: Call,
     timeout: Duration,
 ) -> Result<T, Failure> {
-    let reply = send_as_local(cluster, (&cluster.namespace, pod), call, timeout).await?;
+    let reply = send_as_administrator(cluster, (&cluster.namespace, pod), call, timeout).await?;
     if reply.status == StatusCode::NOT_FOUND {
         return Err(refused(
             pod,
@@ -159,8 +159,8 @@ async fn request_json<T: DeserializeOwned>(
     body.ok_or_else(|| refused(pod, describe(&reply)))
 }
 
-/// Sends `call` to a route that only local callers may use.
-async fn send_as_local(
+/// Sends `call` to a route that needs an administrator.
+async fn send_as_administrator(
     cluster: &Cluster,
     (namespace, pod): (&str, &str),
     call: Call,

@@ -44,6 +44,8 @@ pub enum Command {
     Subtrees(Subtrees),
     /// List the tenants' roots and logins, or revoke a login that has no `ZkTenant`
     Tenants(Tenants),
+    /// Give new sessions passwords that no other client can compute, or stop that before Apache servers join
+    ProtectSessions(ProtectSessions),
     /// Transfer the leadership to another voter
     Transfer(Transfer),
     /// Restart all servers, one at a time, the leader last
@@ -114,6 +116,24 @@ pub struct Tenants {
     /// Revoke the login of this root in all sites and remove its quota. The data stays
     #[arg(long, value_name = "ROOT")]
     pub revoke: Option<String>,
+}
+
+/// Arguments of `kubectl quorate protect-sessions`.
+#[derive(Debug, Args)]
+pub struct ProtectSessions {
+    /// Name of the ensemble
+    pub name: String,
+    /// The state for all its sites
+    pub state: Protection,
+}
+
+/// The protection of new sessions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Protection {
+    /// Their passwords are secret. An Apache server expires such a session
+    On,
+    /// Their passwords follow from their ids
+    Off,
 }
 
 /// A machine-readable output format.

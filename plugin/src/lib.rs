@@ -29,6 +29,7 @@ mod mock_api;
 pub mod names;
 pub mod operators;
 pub mod pods;
+pub mod protect_sessions;
 pub mod proxy;
 pub mod rebalance;
 pub mod recover;

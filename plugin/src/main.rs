@@ -8,8 +8,8 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, blocked, bug_report, completion, drill, events, migrate, proxy, rebalance, recover,
-    restart, restore, site, status, subtrees, tenants, transfer, zk,
+    backup, blocked, bug_report, completion, drill, events, migrate, protect_sessions, proxy,
+    rebalance, recover, restart, restore, site, status, subtrees, tenants, transfer, zk,
 };
 
 /// Exit code of a failed command.
@@ -54,6 +54,9 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
     match &arguments.command {
         Command::Status(asked) => runtime.block_on(status::run(&cluster()?, asked)),
         Command::Tenants(asked) => runtime.block_on(tenants::run(&cluster()?, asked)),
+        Command::ProtectSessions(asked) => {
+            runtime.block_on(protect_sessions::run(&cluster()?, asked))
+        }
         Command::Subtrees(asked) => runtime.block_on(subtrees::run(&cluster()?, asked)),
         Command::Transfer(asked) => runtime.block_on(transfer::run(&cluster()?, asked)),
         Command::Backup(asked) => runtime.block_on(backup::run(&cluster()?, asked)),

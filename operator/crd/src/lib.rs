@@ -76,6 +76,7 @@ mod settings;
 )]
 mod site;
 mod site_rules;
+mod source_range_rules;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
@@ -156,6 +157,10 @@ pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";
 
 /// Annotation on a `ZkEnsemble` that triggers a rolling restart of all servers whenever its value changes.
 pub const RESTARTED_AT_ANNOTATION: &str = "quorate.dev/restartedAt";
+
+/// Annotation on a `ZkEnsemble` whose volumes are copies. With the object's UID as its value, it lets the backup agent delete
+/// expired files again.
+pub const PRUNE_BACKUP_ANNOTATION: &str = "quorate.dev/prune-backup";
 
 /// Annotation on a `ZkEnsemble` that makes it an independent clone, if its volumes are copies of those of the ensemble
 /// `NAMESPACE/NAME` in the value.

@@ -47,8 +47,8 @@ pub struct Listener {
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
 
-    /// CIDR ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`. If empty, all sources are
-    /// allowed.
+    /// CIDR ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`. A new `LoadBalancer` needs
+    /// them; `0.0.0.0/0` allows all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "ranges_schema")]
     pub source_ranges: Vec<String>,

@@ -143,6 +143,7 @@ reasons! {
     depend on it." {
         UpToDate "the backup has the latest writes. The message names an earlier gap until that expires";
         BackupGap "in the last hour, the backup has continued after a period that cannot be restored" => "[ZkBackupGap](../runbooks/ZkBackupGap.md)";
+        PruningHeld "the volumes are copies, so nothing in the backup expires" => "[say whether their original still runs](../recover/volume-snapshots.md#back-up-and-restore-with-velero)";
         BackupStarting "the pod starts, or uploads the first snapshot" => "wait";
         BackupFailed "an upload fails" => "correct what the message names, such as the URL or the credentials";
         BackupNotRunning "the pod cannot start" => "create the missing Secret or volume";

@@ -178,7 +178,7 @@ pub struct PodServices {
     pub annotations: BTreeMap<String, String>,
 
     /// CIDR ranges from which the load balancers accept connections: those of all members, including this site's pods
-    /// and nodes. If empty, all sources are allowed.
+    /// and nodes. A new `LoadBalancer` needs them; `0.0.0.0/0` allows all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "ranges_schema")]
     pub source_ranges: Vec<String>,

@@ -146,6 +146,8 @@ use super::updates::Updates;
     validation = Rule::new("!has(self.spec.site) || !has(self.spec.stopped) || !self.spec.stopped").message(
         "stopped cannot be combined with site, because the other members may need these servers; remove it"
     ),
+    validation = crate::source_range_rules::at_creation(),
+    validation = crate::source_range_rules::at_update(),
     validation = crate::site_rules::odd_voters(),
     validation = crate::site_rules::not_removed(),
     validation = crate::site_rules::added_with_existing_ids(),

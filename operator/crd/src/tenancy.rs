@@ -22,12 +22,12 @@ pub struct Tenancy {
     pub adopt: Vec<Adoption>,
 
     /// Takes the permission ADMIN on `/` from `world:anyone` when a tenant is next reconciled. With that permission, any
-    /// client can get access to the whole tree. Unsetting this field does not give it back.
+    /// client can keep others from using `/`. Tenants do not depend on it. Unsetting this field does not give it back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protect_root: bool,
 
-    /// Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers
-    /// expire such sessions. Only `false` turns it off again.
+    /// Whether new sessions get passwords that no client can compute. Apache's servers expire such sessions, so `true` waits
+    /// during a migration. Without this field, a new ensemble protects them, and `kubectl quorate protect-sessions` changes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protect_sessions: Option<bool>,
 }

@@ -29,7 +29,7 @@ use super::status::conditions_schema;
         name = "Isolated",
         type_ = "string",
         json_path = ".status.conditions[?(@.type=='Isolated')].status",
-        description = "Whether no other client can change the tenant's znodes or end its sessions"
+        description = "Whether only the tenant and its readers can use its znodes, and nobody can end its sessions"
     ),
     printcolumn(name = "Usage", type_ = "string", json_path = ".status.usage.summary"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason"),
@@ -78,7 +78,7 @@ pub struct ZkTenantSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<TenantLogin>,
 
-    /// Identities that may read the root znode. The application decides the ACLs of the znodes below it.
+    /// Identities that may read the root znode, and the znodes below it whose own ACLs allow that.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub readers: Vec<Reader>,
@@ -149,7 +149,7 @@ pub struct TenantLogin {
     #[schemars(range(min = 0))]
     pub password_generation: i32,
 
-    /// While this is true, up to three previous passwords stay valid. While it is false, only the current password can log
+    /// While this is true, the password before the current one stays valid. While it is false, only the current password can log
     /// in, so a new one locks out an application that has not restarted. Open connections keep their rights.
     #[serde(default = "yes")]
     pub accept_previous_passwords: bool,

@@ -5,7 +5,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::{BackupGap, BackupPage};
-use quorate_crd::{BackupGapStatus, BackupStatus, Reason, condition_type};
+use quorate_crd::{
+    BackupGapStatus, BackupStatus, PRUNE_BACKUP_ANNOTATION, Reason, ZkEnsemble, condition_type,
+};
 
 use super::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{BackupPod, Fault, Observed};
@@ -24,6 +26,18 @@ const NEW_GAP_S: i64 = 3600;
 
 /// Minimum change, in seconds, before `status.backup.archivedUntil` is updated.
 const RECORD_STEP_S: i64 = 600;
+
+/// Keeps the backup agent from deleting anything while the volumes are copies, whose original may use the same backup.
+pub(super) fn with_held_pruning(
+    mut ensemble: ValidatedEnsemble,
+    object: &ZkEnsemble,
+    observed: &Observed,
+) -> ValidatedEnsemble {
+    if let (Some(backup), Some(record)) = (&mut ensemble.backup, observed.newest_record()) {
+        backup.is_pruning_held = record.holds_pruning(object, &observed.claim_uids());
+    }
+    ensemble
+}
 
 /// Computes the `BackupHealthy` condition; `None` if no backup is configured.
 pub fn condition(
@@ -100,6 +114,19 @@ fn evaluate(
             LATE_S / 60
         );
         return (ConditionStatus::False, Reason::BackupLate, message);
+    }
+    if ensemble
+        .backup
+        .as_ref()
+        .is_some_and(|backup| backup.is_pruning_held)
+    {
+        let message = format!(
+            "{url} has the latest writes, but nothing in it expires, because the volumes are copies. If their original still \
+             runs, remove spec.backup here. If it is gone: kubectl annotate zke {} -n {namespace} --overwrite \
+             {PRUNE_BACKUP_ANNOTATION}={}",
+            ensemble.name, ensemble.owner.uid
+        );
+        return (ConditionStatus::False, Reason::PruningHeld, message);
     }
     evaluate_gaps(report, url, now)
 }

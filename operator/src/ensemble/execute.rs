@@ -18,6 +18,7 @@ mod merge_patch;
 mod old_services;
 mod pod_checks;
 mod pod_retry;
+mod sessions;
 mod site;
 mod step;
 mod step_guard;
@@ -83,6 +84,7 @@ pub(super) async fn execute<M: Members>(
         Err(error) => return Err(error),
     }
     site::update_registry(context, persisted, &mut outcome).await;
+    sessions::apply_protection(context, persisted, &mut outcome).await;
     events::publish_outcome(context, persisted, &outcome).await;
     Ok(outcome)
 }

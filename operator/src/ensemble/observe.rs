@@ -408,6 +408,13 @@ impl Observed {
         records.max_by_key(|record| record.serial)
     }
 
+    /// Returns the UIDs of the voters' data claims.
+    pub(super) fn claim_uids(&self) -> BTreeSet<String> {
+        self.data_volumes()
+            .map(|(_, volume)| volume.uid.clone())
+            .collect()
+    }
+
     /// Iterates over the StatefulSets of the voters and the observers.
     pub(super) fn serving_sets(&self) -> impl Iterator<Item = &ServerSet> {
         let observers = self.observers.values().filter_map(|zone| zone.set.as_ref());

@@ -96,6 +96,9 @@ impl From<AdoptionBlocker> for Blocked {
             AdoptionBlocker::AmbiguousVolumes(message) => {
                 Self::new(Reason::VolumesUnclear, message, requeue::INVALID)
             }
+            AdoptionBlocker::OtherData(message) => {
+                Self::new(Reason::RestoreFailed, message, requeue::REJECTED)
+            }
             AdoptionBlocker::PromotedVolumes(message) => {
                 Self::new(Reason::VolumesPromoted, message, requeue::REJECTED)
             }

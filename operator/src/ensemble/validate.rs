@@ -114,6 +114,8 @@ pub struct ValidatedEnsemble {
     pub skips_trial: bool,
     /// Whether `spec.suspend` forbids the operator to change anything.
     pub suspend: bool,
+    /// `spec.tenants.protectSessions`, if it is set.
+    pub protects_sessions: Option<bool>,
     /// Whether `spec.stopped` asks for all servers to stop.
     pub stopped: bool,
     /// Value of the `ZkEnsemble`'s restart annotation. Each new value triggers a rolling restart.
@@ -300,6 +302,10 @@ pub fn validate(
         was_rejected: status.is_some_and(rejection::is_reported),
         skips_trial: annotation(SKIP_TRIAL_ANNOTATION).is_some_and(|value| value == "true"),
         suspend: spec.suspend,
+        protects_sessions: spec
+            .tenants
+            .as_ref()
+            .and_then(|rules| rules.protect_sessions),
         stopped: spec.stopped,
         restarted_at: annotation(RESTARTED_AT_ANNOTATION).cloned(),
         replicas: checked.replicas,

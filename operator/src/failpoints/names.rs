@@ -1,7 +1,7 @@
 //! Names of the operator's outgoing calls: `VERB-RESOURCE` for the Kubernetes API, plus the requests to servers.
 
 /// Names of all outgoing calls. With failpoints compiled in, an unlisted call fails, which keeps this list complete.
-pub const CALLS: [&str; 86] = [
+pub const CALLS: [&str; 87] = [
     // Calls for leader election and the operator's root key.
     "get-leases",
     "create-leases",
@@ -90,6 +90,7 @@ pub const CALLS: [&str; 86] = [
     "apply-zktenants-status",
     "ask-tenants",
     "apply-tenant",
+    "protect-sessions",
     "count-connections",
     "shed-connections",
 ];

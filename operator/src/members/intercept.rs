@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use quorate_admin::BackupPage;
 use quorate_admin::balance::{LoadPage, ShedReply, ShedRequest};
+use quorate_admin::session_protection::ProtectionReply;
 use quorate_admin::site::{RegistryWrite, Survey, SurveyRequest};
 use quorate_admin::tenant::{Registry, RootClaim, TenantReply, TenantRequest};
 
@@ -142,6 +143,18 @@ impl<M: Members, I: Interceptor> Members for Intercepted<M, I> {
         let answer = self.inner.shed(ip, credential, request);
         self.interceptor
             .around("shed-connections", ip, answer)
+            .await
+    }
+
+    async fn protect_sessions(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        enabled: bool,
+    ) -> Result<ProtectionReply, MemberCommandError> {
+        let answer = self.inner.protect_sessions(ip, credential, enabled);
+        self.interceptor
+            .around("protect-sessions", ip, answer)
             .await
     }
 

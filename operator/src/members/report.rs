@@ -113,6 +113,8 @@ pub struct MemberReport {
     pub capacity: Option<CapacityPage>,
     /// The latest epochs in which the server process has served, with their leaders and causes.
     pub leader_changes: Vec<LeaderChangePage>,
+    /// Whether new sessions get secret passwords. Servers of 0.4.0 do not report it.
+    pub protects_sessions: Option<bool>,
     /// Whether the server is of the release before this operator's.
     pub is_previous_release: bool,
 }
@@ -151,6 +153,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             },
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
             capacity: Some(page.capacity),
+            protects_sessions: page.protects_sessions,
             is_previous_release: is_previous_release(&page.version),
             leader_changes: page.leader_changes.unwrap_or_default(),
             migration: page.migration,

@@ -103,7 +103,12 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         suspended: object.spec.suspend,
-        open: open_ways(object),
+        open: open_ways(
+            object,
+            leader
+                .or(follower)
+                .and_then(|report| report.protects_sessions),
+        ),
         connect_string: status.connect_string.as_deref().map(sanitize),
         tls_connect_string: status.tls_connect_string.as_deref().map(sanitize),
         up_to_date: status.observed_generation.is_some()
@@ -378,21 +383,16 @@ fn lag(report: &Report, leader: &Report) -> Option<Lag> {
 }
 
 /// Describes what a pod without credentials can do to the ensemble, besides what the ACLs allow.
-fn open_ways(object: &quorate_crd::ZkEnsemble) -> Option<String> {
+fn open_ways(object: &quorate_crd::ZkEnsemble, protects_sessions: Option<bool>) -> Option<String> {
     let phase = object.status.as_ref().and_then(|status| status.peer_tls);
-    let rules = object.spec.tenants.as_ref();
     let ways = [
         (
             phase != Some(quorate_crd::PeerTlsPhase::Require),
             "join as a server (tls.peer.mode)",
         ),
         (
-            rules.is_some_and(|rules| !rules.protect_root),
-            "change the ACL of / (tenants.protectRoot)",
-        ),
-        (
-            rules.is_some_and(|rules| rules.protect_sessions != Some(true)),
-            "close others' sessions (tenants.protectSessions)",
+            protects_sessions == Some(false),
+            "close others' sessions (kubectl quorate protect-sessions)",
         ),
     ];
     let open: Vec<&str> = ways

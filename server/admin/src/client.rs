@@ -19,6 +19,7 @@ use crate::commands::{
     TRANSFER_PATH, TransferRequest, VoteRequest,
 };
 use crate::http::{ExchangeError, exchange, send_request};
+use crate::session_protection::{PROTECTION_PATH, ProtectionRequest};
 use crate::status::STATUS_PATH;
 use crate::tenant::{RootClaim, TENANTS_PATH};
 
@@ -108,6 +109,12 @@ impl Call {
     #[must_use]
     pub fn transfer(request: TransferRequest) -> Self {
         Self::post_query(TRANSFER_PATH, &request)
+    }
+
+    /// Turns the protection of new sessions on or off.
+    #[must_use]
+    pub fn protect_sessions(enabled: bool) -> Self {
+        Self::post_query(PROTECTION_PATH, &ProtectionRequest { enabled })
     }
 
     /// Sets the `Authorization` header.

@@ -14,6 +14,7 @@ pub mod four_letter;
 pub mod http;
 #[cfg(feature = "remote")]
 pub mod remote;
+pub mod session_protection;
 pub mod site;
 pub mod status;
 pub mod tenant;

@@ -101,6 +101,8 @@ pub struct StatusPage<Id = i64> {
     /// Server ids for which this server rejected a second running instance in the last minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplicate_ids: Option<Vec<i64>>,
+    /// Whether new sessions get passwords that no other client can compute.
+    pub protects_sessions: Option<bool>,
     /// Faults of the configuration with which the server runs, each with its remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problems: Option<Vec<String>>,

@@ -15,6 +15,7 @@ mod provision;
 mod quota;
 mod records;
 mod release;
+mod session_key;
 pub mod testing;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use zk_wire::{Acl, Stat};
 pub use self::claim::check_root;
 pub use self::records::PREVIOUS_PASSWORDS_MAX;
 use self::records::RootRecord;
+pub use self::session_key::plan_session_protection;
 
 /// `GET` returns the [`Registry`], and takes a [`RootClaim`] as its query. `POST` with the body [`TenantRequest`] returns a
 /// [`TenantReply`].
@@ -107,7 +109,7 @@ pub enum TenantAction {
 pub struct Provision {
     /// `None` leaves the root open to everyone.
     pub login: Option<Login>,
-    /// The scheme and id of each identity that may read the root. The scheme `tenant` has ids `NAMESPACE/NAME`.
+    /// The scheme and id of each identity that may read the subtree. The scheme `tenant` has ids `NAMESPACE/NAME`.
     pub readers: Vec<(String, String)>,
     /// The hard limit on the number of znodes.
     pub nodes_max: Option<u64>,
@@ -128,8 +130,6 @@ pub struct Provision {
     /// Whether the tenant comes from another ensemble, so that a missing root means that its data has not arrived.
     #[serde(default)]
     pub needs_root: bool,
-    /// Whether new sessions get passwords that other clients cannot compute; `None` leaves that as it is.
-    pub protects_sessions: Option<bool>,
 }
 
 impl Provision {
@@ -163,7 +163,7 @@ pub enum Login {
         scheme: String,
         /// See [`zk_wire::tenant::PasswordEntry::verifier`].
         verifier: String,
-        /// Whether the last few passwords in the registry stay valid, even if they are not in [`Provision::previous`].
+        /// Whether the last password in the registry stays valid, even if it is not in [`Provision::previous`].
         accepts_previous: bool,
     },
     /// The subject of a client certificate.
@@ -221,18 +221,12 @@ pub struct TenantUsage {
     pub nodes: u64,
     /// Bytes of data.
     pub bytes: u64,
-    /// Number of znodes on which somebody other than the tenant has a permission other than READ.
+    /// Number of znodes that somebody other than the tenant may change.
     pub open_nodes: u64,
-    /// The path of an open znode of the least depth.
-    pub open_example: Option<String>,
-    /// The identity that may change that znode, unless everyone may.
-    pub open_to: Option<String>,
     /// A znode that only other identities may change.
     pub denied_example: Option<String>,
-    /// Whether anyone but a superuser can get at the whole tree: through the ACL of `/`, or as a server.
-    pub is_tree_open: bool,
-    /// A named identity that may change the ACL of `/`.
-    pub tree_admin: Option<String>,
+    /// Whether the members let a root guard its subtree. Apache's servers and those of 0.4.0 do not.
+    pub guards_subtrees: bool,
     /// See [`AuthSupport::authenticates_peers`].
     pub authenticates_peers: bool,
     /// Whether new sessions get passwords that other clients cannot compute.
@@ -269,8 +263,8 @@ pub struct AuthSupport {
     pub asks_for_certificates: bool,
     /// Whether another server needs a certificate or a password to join.
     pub authenticates_peers: bool,
-    /// Fresh random bytes, for the key of the session passwords.
-    pub random: Vec<u8>,
+    /// Whether a member runs Apache ZooKeeper, on which a root does not guard its subtree.
+    pub has_apache_members: bool,
 }
 
 /// Returns the user name for a new root of the tenant `NAMESPACE/NAME`. A namespace has no dot, so two tenants never share one.

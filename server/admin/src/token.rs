@@ -1,7 +1,5 @@
-//! The admin token: a bearer token that proves that a caller can read the data directory. It identifies local callers
-//! where the source address cannot be trusted.
-//!
-//! Each process generates a new token, and writes it to disk only if `quorate.admin.trustLoopback` is off.
+//! The admin token: a bearer token that makes its holder an administrator. Each process generates a new one, and writes it
+//! to its data directory.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -34,7 +32,7 @@ pub fn write(data_dir: &Path, token: &str) -> io::Result<()> {
 pub fn read(data_dir: &Path) -> io::Result<String> {
     let path = data_dir.join(FILE_NAME);
     fs::read_to_string(&path).map_err(|e| {
-        let hint = "a server writes it if quorate.admin.trustLoopback=false";
+        let hint = "name the dataDir of a running server, as root or as the server's user";
         io::Error::new(e.kind(), format!("{}: {e}; {hint}", path.display()))
     })
 }
@@ -59,14 +57,20 @@ pub fn is_presented(headers: &HeaderMap, token: &str) -> bool {
     shown.is_some_and(|shown| Sha1::digest(shown) == Sha1::digest(token))
 }
 
-/// Whether a request comes from the loopback address and has no header that marks it as forwarded by a proxy.
-pub fn is_direct_loopback(from: SocketAddr, headers: &HeaderMap) -> bool {
+/// Whether a request has a header with which a proxy marks it as forwarded.
+#[must_use]
+pub fn is_forwarded(headers: &HeaderMap) -> bool {
     const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
-    // Not all of 127.0.0.0/8: Istio's sidecar forwards remote requests from 127.0.0.6, without a proxy header.
+    PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
+}
+
+/// Whether `from` is the loopback address. Not all of 127.0.0.0/8 counts: Istio's sidecar forwards remote requests from
+/// 127.0.0.6, without a proxy header.
+#[must_use]
+pub fn is_loopback(from: SocketAddr) -> bool {
     const LOCAL: [IpAddr; 2] = [
         IpAddr::V4(Ipv4Addr::LOCALHOST),
         IpAddr::V6(Ipv6Addr::LOCALHOST),
     ];
     LOCAL.contains(&from.ip().to_canonical())
-        && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
 }

@@ -108,10 +108,8 @@ async fn read(from: StateSource, target: RestoreTarget) -> Result<LoadedState, B
                 return import::keeper::from_store(reader, snapshot, target).await;
             }
             let catalog = Catalog::read(&reader.store).await?;
-            if catalog.newest_snapshot().is_none()
-                && let Some(snapshot) = import::keeper::find_object(&reader.store).await?
-            {
-                return import::keeper::from_store(reader, snapshot, target).await;
+            if catalog.newest_snapshot().is_none() {
+                import::keeper::refuse_folder(&reader.store).await?;
             }
             for name in &catalog.damaged {
                 warn!("{name} in the backup is missing or damaged");

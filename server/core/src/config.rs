@@ -49,6 +49,9 @@ pub struct PeerConfig {
     /// A value that differs at each start. It staggers the members' snapshots and identifies this process to its
     /// leader.
     pub seed: u64,
+    /// The secret of the session key, in case this server is the first leader of a new ensemble. Without it, no key is
+    /// created, as on Apache.
+    pub session_secret: Option<SessionSecret>,
     /// Authentication and authorization settings.
     pub auth: AuthSettings,
     /// Settings for local sessions and read-only mode.
@@ -87,6 +90,17 @@ impl PeerConfig {
             true => u32::try_from(self.tick_ms / 2).unwrap_or(u32::MAX),
             false => 0,
         }
+    }
+}
+
+/// Random bytes for a new `zk_wire::tenant::SessionKey`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct SessionSecret(pub [u8; crate::NONCE_LEN]);
+
+/// Omits the secret.
+impl std::fmt::Debug for SessionSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SessionSecret")
     }
 }
 
@@ -271,6 +285,8 @@ impl Default for ClientLimits {
 pub struct ReconfigSettings {
     /// `reconfigEnabled`. If false, every reconfig is refused and configs from other servers are ignored.
     pub enabled: bool,
+    /// Whether only a superuser may reconfigure, whatever the ACL of the config node allows.
+    pub needs_super: bool,
     /// Whether the first leader assigns a version to the initial config, before any reconfig. Servers without
     /// reconfiguration support cannot lead after that.
     pub versions_initial_config: bool,
@@ -285,6 +301,7 @@ impl Default for ReconfigSettings {
     fn default() -> Self {
         Self {
             enabled: true,
+            needs_super: false,
             versions_initial_config: false,
             standalone_enabled: true,
             multi_address: false,

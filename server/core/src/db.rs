@@ -22,6 +22,7 @@ mod path;
 mod quota;
 mod recovery;
 mod restored;
+mod session_key;
 mod session_table;
 mod site_registry;
 mod snapshot;
@@ -34,6 +35,7 @@ mod varint;
 
 use std::sync::Arc;
 
+use zk_wire::tenant::REGISTRY_PATH;
 use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
@@ -56,6 +58,7 @@ pub(crate) use quota::{QuotaValues, recounted_by};
 pub(crate) use recovery::keep_recent;
 pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
+pub(crate) use site_registry::is_site_registry;
 pub use site_registry::{SITE_REGISTRY_PATH, StoredRegistry};
 pub use snapshot::SnapshotChunks;
 pub use stored_members::with_known_addresses;
@@ -68,6 +71,7 @@ use acl::AclTable;
 use paged::PagedMap;
 use quota::QuotaPaths;
 use session_table::SessionTable;
+use tenants::TenantRoots;
 use tree::Tree;
 
 use crate::reply_frame::SharedValue;
@@ -87,6 +91,7 @@ pub struct Database {
     /// The paths of all container and TTL nodes, as a set.
     containers_and_ttls: PagedMap,
     quotas: QuotaPaths,
+    tenant_roots: TenantRoots,
     digest: u64,
     approximate_data_bytes: u64,
     last_applied: Zxid,
@@ -122,6 +127,7 @@ impl Database {
             session_table: SessionTable::default(),
             containers_and_ttls: PagedMap::default(),
             quotas: QuotaPaths::default(),
+            tenant_roots: TenantRoots::default(),
             digest: 0,
             approximate_data_bytes: 0,
             last_applied: Zxid::ZERO,
@@ -145,14 +151,16 @@ impl Database {
         self.digest
     }
 
-    /// Whether no client has ever changed the tree. Sessions may have existed.
+    /// Whether no client has ever changed the tree. Sessions and their key may have existed.
     #[must_use]
     pub fn is_unused(&self) -> bool {
-        // A config without a transaction has a version with counter 0.
+        let registered = self.node(REGISTRY_PATH).map(|node| node.stat().czxid);
         let changes = |db: &Self, path| {
             let stat = db.node(path)?.stat();
+            // A config without a transaction has a version with counter 0.
             let modified = Zxid::from_wire(stat.mzxid).counter();
-            Some((stat.pzxid, stat.aversion, modified))
+            let has_had_children = stat.pzxid != 0 && Some(stat.pzxid) != registered;
+            Some((has_had_children, stat.aversion, modified))
         };
         let new = Self::new();
         self.client_node_count() == 0
@@ -281,9 +289,10 @@ impl Database {
         self.tree.len() + 1
     }
 
-    /// Number of znodes that are not built in.
+    /// Number of znodes that are neither built in nor in the registry of tenants.
     pub(crate) fn client_node_count(&self) -> u64 {
-        self.tree.len().saturating_sub(BUILT_IN.len() as u64)
+        let own = BUILT_IN.len() as u64 + self.tenant_registry_len();
+        self.tree.len().saturating_sub(own)
     }
 
     /// Number of ephemerals.

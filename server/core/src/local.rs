@@ -27,6 +27,7 @@ mod memory;
 mod outvoted;
 pub(crate) mod resuming;
 pub(crate) mod role_change;
+mod session_key;
 mod snapshots;
 pub(crate) mod strangers;
 mod terms;

@@ -141,6 +141,12 @@ impl Peer {
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         self.local.awake.advance(now.mono);
         self.local.clients.begin_turn(now.mono);
+        // The key precedes the first session, which this input may ask for.
+        if let Role::Leading(leading) = &mut self.role
+            && let Err(RoleOver(why)) = leading.create_session_key(&mut self.local, now, out)
+        {
+            self.end_role(&why, true, now, out);
+        }
         if let Err(RoleOver(why)) = self.dispatch(now, input, out) {
             self.end_role(&why, true, now, out);
         }

@@ -5,13 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use zk_wire::data::perms;
-use zk_wire::{Acl, Id, SessionId, Zxid};
+use zk_wire::{Id, SessionId, Zxid};
 
-use crate::config::AuthSettings;
 use crate::db::QuotaTotals;
 use crate::peer::Peer;
-use crate::request::acl::permits;
 use crate::time::Mono;
 
 /// Maximum bytes of paths in one listing. Building it blocks all clients, and it stays in memory until it is read.
@@ -70,15 +67,6 @@ impl Peer {
         crate::request::auth::log_in(settings, db, Some("digest"), Some(credential), &[]).ok()
     }
 
-    /// Whether these identities include the superuser, or the root's ACL explicitly grants them all permissions.
-    /// Entries of the `world` scheme are ignored, because they say nothing about who the client is.
-    #[must_use]
-    pub fn is_root_admin(&self, identities: &[Id]) -> bool {
-        let database = self.database();
-        let acl = database.node("/").and_then(|node| database.acl_of(&node));
-        grants_all_explicitly(acl.as_deref(), identities, &self.config().auth)
-    }
-
     /// Returns the sampled (zxid, tree digest) pairs, oldest first.
     #[must_use]
     pub fn digest_report(&self) -> Vec<(Zxid, u64)> {
@@ -106,49 +94,9 @@ fn group_by_session(
     out
 }
 
-/// The single permission bits. An ACL check passes if any requested bit is granted, so each is checked separately.
-const PERMISSION_BITS: [i32; 5] = [
-    perms::READ,
-    perms::WRITE,
-    perms::CREATE,
-    perms::DELETE,
-    perms::ADMIN,
-];
-
-fn grants_all(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings) -> bool {
-    PERMISSION_BITS
-        .into_iter()
-        .all(|bit| permits(acl, bit, identities, settings))
-}
-
-fn grants_all_explicitly(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings) -> bool {
-    if identities
-        .iter()
-        .any(|id| id.scheme.as_deref() == Some("super"))
-    {
-        return true;
-    }
-    let by_name = |entry: &&Acl| entry.id.scheme.as_deref() != Some("world");
-    let named: Vec<Acl> = acl
-        .unwrap_or_default()
-        .iter()
-        .filter(by_name)
-        .cloned()
-        .collect();
-    // An empty ACL and `skipACL` both let everyone pass, which must not count as an explicit grant.
-    !named.is_empty() && !settings.skip_acl && grants_all(Some(&named), identities, settings)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn entry(perms: i32, scheme: &str, id: &str) -> Acl {
-        Acl {
-            perms,
-            id: Id::new(scheme, id),
-        }
-    }
 
     #[test]
     fn session_path_listing_is_truncated_with_a_marker_at_the_byte_limit() {
@@ -161,44 +109,5 @@ mod tests {
         assert_eq!(list(1000), [["/a", "/b"], ["/c", "/d"]]);
         assert_eq!(list(60), [vec!["/a", "/b"], vec![MORE_PATHS]]);
         assert_eq!(list(0), [[MORE_PATHS]]);
-    }
-
-    #[test]
-    fn explicit_acl_grant_check_needs_all_permissions_for_the_callers_id_and_ignores_world_anyone()
-    {
-        let settings = AuthSettings::default();
-        let me = [Id::new("digest", "me:x")];
-        let named = |acl: &[Acl]| grants_all_explicitly(Some(acl), &me, &settings);
-        let open = Acl::world(perms::ALL);
-        assert!(grants_all(
-            Some(std::slice::from_ref(&open)),
-            &me,
-            &settings
-        ));
-        assert!(!named(std::slice::from_ref(&open)));
-        assert!(!named(&[]) && !grants_all_explicitly(None, &me, &settings));
-        assert!(named(&[open, entry(perms::ALL, "digest", "me:x")]));
-        assert!(!named(&[entry(perms::ALL, "digest", "other:x")]));
-        let all_but_admin = perms::ALL & !perms::ADMIN;
-        assert!(!named(&[entry(all_but_admin, "digest", "me:x")]));
-        let in_two = [
-            entry(all_but_admin, "digest", "me:x"),
-            entry(perms::ADMIN, "digest", "me:x"),
-        ];
-        assert!(named(&in_two));
-    }
-
-    #[test]
-    fn explicit_acl_grant_check_passes_only_the_superuser_when_skip_acl_is_set() {
-        let settings = AuthSettings {
-            skip_acl: true,
-            ..AuthSettings::default()
-        };
-        let acl = [entry(perms::ALL, "digest", "me:x")];
-        let me = [Id::new("digest", "me:x")];
-        assert!(!grants_all_explicitly(Some(&acl), &me, &settings));
-        let root = [Id::new("super", "")];
-        assert!(grants_all_explicitly(Some(&acl), &root, &settings));
-        assert!(grants_all_explicitly(None, &root, &settings));
     }
 }

@@ -18,6 +18,7 @@ pub(crate) mod acl;
 pub(crate) mod auth;
 pub(crate) mod clients;
 pub(crate) mod cost;
+mod guard;
 pub(crate) mod older_releases;
 pub(crate) mod outstanding;
 pub(crate) mod prep;

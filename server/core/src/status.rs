@@ -230,6 +230,10 @@ pub struct Status {
     pub phase: Phase,
     /// Whether the server is serving clients under an established leader.
     pub serving: bool,
+    /// Whether new sessions get passwords from the ensemble's key.
+    pub protects_sessions: bool,
+    /// The members whose last election message came from Apache ZooKeeper.
+    pub apache_members: Vec<Sid>,
     /// Whether the server is in read-only mode, serving reads without a quorum.
     pub read_only: bool,
     /// Whether this server may vote in elections: it is a voter and still has every transaction that it acknowledged.

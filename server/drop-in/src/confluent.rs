@@ -75,6 +75,26 @@ const TLS_SETTINGS: [(&str, &str); 14] = [
     ),
 ];
 
+/// Iterates over the variables that stand for one key each, with those keys.
+pub(super) fn keys() -> impl Iterator<Item = (String, String)> {
+    let tables = [
+        ("ZOOKEEPER_", "", &SETTINGS[..]),
+        ("ZOOKEEPER_SSL_", "ssl.", &TLS_SETTINGS),
+        ("ZOOKEEPER_SSL_QUORUM_", "ssl.quorum.", &TLS_SETTINGS),
+    ];
+    tables
+        .into_iter()
+        .flat_map(|(variable_prefix, key_prefix, table)| {
+            let entries = table.iter();
+            entries.map(move |(name, key)| {
+                (
+                    format!("{variable_prefix}{name}"),
+                    format!("{key_prefix}{key}"),
+                )
+            })
+        })
+}
+
 pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> {
     let servers = variables.list("ZOOKEEPER_SERVERS", ";");
     let mut setup = Setup {
@@ -97,15 +117,9 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
         setup.set("initLimit", 10);
         setup.set("syncLimit", 5);
     }
-    for (variable_prefix, key_prefix, table) in [
-        ("ZOOKEEPER_", "", &SETTINGS[..]),
-        ("ZOOKEEPER_SSL_", "ssl.", &TLS_SETTINGS),
-        ("ZOOKEEPER_SSL_QUORUM_", "ssl.quorum.", &TLS_SETTINGS),
-    ] {
-        for (name, key) in table {
-            if let Some(value) = variables.take(&format!("{variable_prefix}{name}"))? {
-                setup.set(&format!("{key_prefix}{key}"), value);
-            }
+    for (name, key) in keys() {
+        if let Some(value) = variables.take(&name)? {
+            setup.set(&key, value);
         }
     }
     setup.set_log_level(variables, "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL")?;

@@ -9,6 +9,7 @@ mod bitnami;
 mod confluent;
 mod official;
 mod setup;
+mod unapplied;
 mod variables;
 
 use std::path::{Path, PathBuf};
@@ -25,6 +26,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use self::setup::Setup;
+pub use self::unapplied::check_variables;
 use self::variables::Variables;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -38,7 +38,7 @@ fn is_service_link(name: &str, value: &str) -> bool {
     value.starts_with("tcp://") || parts.iter().any(|part| name.contains(part))
 }
 
-fn boolean(value: &str) -> Option<bool> {
+pub(super) fn boolean(value: &str) -> Option<bool> {
     match value.trim().to_ascii_lowercase().as_str() {
         "yes" | "true" | "1" => Some(true),
         "no" | "false" | "0" => Some(false),

@@ -24,7 +24,9 @@ mod restore;
 mod route;
 mod router;
 mod routes;
+mod session_protection;
 mod site;
+mod socket_owner;
 mod state;
 mod status;
 mod subtrees;
@@ -36,7 +38,7 @@ use std::sync::Arc;
 use quorate_tls::ReloadableTls;
 use tokio::net::TcpListener;
 
-pub use access::{AccessPolicy, Grant};
+pub use access::Access;
 pub use route::AdminRoute;
 pub use routes::ROUTES;
 pub use state::AdminContext;

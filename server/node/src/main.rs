@@ -21,11 +21,15 @@ use quorate_subcommands::ensemble_status;
 use quorate_subcommands::inspect;
 use quorate_subcommands::inspect::Inspect;
 use quorate_subcommands::members::{self, Members};
+use quorate_subcommands::page_link::{self, PageLinkArguments};
+use quorate_subcommands::protect_sessions::{self, ProtectSessionsArguments};
 use quorate_subcommands::status;
 use quorate_subcommands::subtrees::{self, SubtreesArguments};
 use quorate_subcommands::tenants::{self, TenantsArguments};
 use quorate_subcommands::transfer::{self, TransferArguments};
 use quorate_tracing_setup::{Levels, Log, LogFormat, Targets};
+use rustix::fs::Mode;
+use rustix::process::umask;
 
 /// A coordination server that is compatible with Apache ZooKeeper.
 #[derive(Debug, Parser)]
@@ -77,7 +81,7 @@ enum Command {
         /// Client port of the first server; the others use the next ports
         #[arg(long, default_value_t = 2181)]
         port: u16,
-        /// Accept clients and admin requests from other hosts, without a login. The image sets this
+        /// Accept clients and admin requests from other hosts. The image sets this
         #[arg(long, env = "QUORATE_DEV_ALL_INTERFACES")]
         all_interfaces: bool,
     },
@@ -104,7 +108,11 @@ enum Command {
     Subtrees(SubtreesArguments),
     /// Print the tenants' roots and logins as JSON, or revoke a login
     Tenants(TenantsArguments),
-    /// Print the token with which a caller of the admin port counts as local
+    /// Give new sessions passwords that no other client can compute, or stop that before Apache servers join
+    ProtectSessions(ProtectSessionsArguments),
+    /// Print a link that opens the admin page as an administrator
+    PageLink(PageLinkArguments),
+    /// Print the token that makes a caller of the admin port an administrator
     AdminToken {
         /// Data directory of the running server
         data_dir: PathBuf,
@@ -196,6 +204,10 @@ fn main() -> ExitCode {
     version::set_built_at(quorate_built::built_at!());
     let arguments = Arguments::parse();
     let format = arguments.log_format;
+    // The files of `debian` belong to the system. Those of all other commands may contain znodes.
+    if !matches!(arguments.command, Command::Debian(_)) {
+        umask(umask(Mode::RWXO) | Mode::RWXO);
+    }
     let code = match arguments.command {
         Command::Serve(what) if what.check => return check::run(&what.config, what.pod().as_ref()),
         Command::Serve(what) => run_server(format, &what),
@@ -234,6 +246,8 @@ fn main() -> ExitCode {
         Command::Completion { shell } => report(print_completion(shell)),
         Command::Subtrees(what) => report(subtrees::print(&what)),
         Command::Tenants(what) => report(tenants::run(&what)),
+        Command::ProtectSessions(what) => report(protect_sessions::run(&what)),
+        Command::PageLink(what) => report(page_link::print(&what)),
         Command::AdminToken { data_dir } => {
             report(token::read(&data_dir).map(|token| println!("{token}")))
         }

@@ -70,5 +70,5 @@ pub use runtime::{RuntimeSettings, changed_keys, revision_of};
 pub use sessions::SessionSettings;
 pub use settings::Settings;
 pub use site::{Seed, SiteSettings};
-pub use sockets::{Socket, established_connections};
+pub use sockets::{Socket, connection_owner, established_connections};
 pub use takeover::{OptionDifferences, RunningZooKeeper, supported_settings};

@@ -271,6 +271,7 @@ impl Settings {
                 &membership_source,
                 multi_address,
                 migration.is_some(),
+                auth.skip_acl,
             )?,
             migration,
             site,
@@ -384,12 +385,17 @@ fn reconfig(
     membership_source: &MembershipSource,
     multi_address: MultiAddress,
     migrates: bool,
+    skips_acls: bool,
 ) -> Result<ReconfigSettings, ConfigError> {
     let members = matches!(mode, Mode::Ensemble { .. });
     // The initial config keeps version 0 unless `reconfigEnabled=true` is set explicitly and no migration is in
     // progress. Version 0 lets Apache servers without `reconfigEnabled` be members and become leader.
     Ok(ReconfigSettings {
         enabled: r.boolean_or("reconfigEnabled", members)?,
+        // The operator's files always have `reconfigEnabled=true`, so it is not the owner's consent there.
+        needs_super: skips_acls
+            && (!r.boolean("reconfigEnabled")?
+                || r.text_unchecked("quorate.operatorDigest").is_some()),
         versions_initial_config: r.boolean("reconfigEnabled")? && !migrates,
         standalone_enabled: r
             .boolean_or("standaloneEnabled", membership_source.file().is_none())?,

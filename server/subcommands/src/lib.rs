@@ -8,6 +8,8 @@ pub mod ensemble_status;
 pub mod inspect;
 mod local_admin;
 pub mod members;
+pub mod page_link;
+pub mod protect_sessions;
 pub mod status;
 pub mod subtrees;
 pub mod tenants;

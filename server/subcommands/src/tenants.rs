@@ -6,7 +6,6 @@ use clap::Args;
 use quorate_admin::client::Call;
 use quorate_admin::tenant::{Registry, TENANTS_PATH, TenantAction, TenantReply, TenantRequest};
 use quorate_zkcli::terminal::{self, Shape};
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::local_admin::LocalAdmin;
@@ -32,7 +31,7 @@ pub fn run(arguments: &TenantsArguments) -> io::Result<()> {
     if let Some(root) = &arguments.revoke {
         revoke(arguments, root)?;
     }
-    let registry: Value = send(arguments, Call::get(TENANTS_PATH))?;
+    let registry: Value = arguments.server.request(Call::get(TENANTS_PATH))?;
     let text = terminal::escaped(&format!("{registry:#}"), Shape::Json).to_string();
     terminal::write_line(&mut io::stdout(), &text, Shape::Json);
     Ok(())
@@ -40,7 +39,7 @@ pub fn run(arguments: &TenantsArguments) -> io::Result<()> {
 
 fn revoke(arguments: &TenantsArguments, root: &str) -> io::Result<()> {
     for _ in 0..ATTEMPTS_MAX {
-        let registry: Registry = send(arguments, Call::get(TENANTS_PATH))?;
+        let registry: Registry = arguments.server.request(Call::get(TENANTS_PATH))?;
         let found = registry.roots.into_iter().find(|entry| entry.root == root);
         let entry =
             found.ok_or_else(|| io::Error::other(format!("no tenant has the root {root:?}")))?;
@@ -53,7 +52,10 @@ fn revoke(arguments: &TenantsArguments, root: &str) -> io::Result<()> {
             removed_sites: Vec::new(),
             action: TenantAction::Release,
         };
-        match send(arguments, Call::post_json(TENANTS_PATH, &request))? {
+        match arguments
+            .server
+            .request(Call::post_json(TENANTS_PATH, &request))?
+        {
             TenantReply::Released => return Ok(()),
             TenantReply::Refused(refusal) => return Err(io::Error::other(refusal.message)),
             TenantReply::Repeat | TenantReply::Provisioned(_) => {}
@@ -62,15 +64,4 @@ fn revoke(arguments: &TenantsArguments, root: &str) -> io::Result<()> {
     Err(io::Error::other(
         "the registry of tenants keeps changing; try again",
     ))
-}
-
-fn send<T: DeserializeOwned>(arguments: &TenantsArguments, call: Call) -> io::Result<T> {
-    let answer = arguments.server.send(call)?;
-    match answer.get("error").and_then(Value::as_str) {
-        Some(why) => Err(io::Error::other(format!(
-            "{}; run this command beside a serving server, with its --data-dir",
-            terminal::escaped(why, Shape::Line)
-        ))),
-        None => Ok(serde_json::from_value(answer)?),
-    }
 }

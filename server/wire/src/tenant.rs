@@ -1,8 +1,8 @@
-//! The znodes in which an ensemble registers its tenants. Only a superuser can write them.
+//! The znodes in which an ensemble keeps its tenants and its session key. Only a superuser can read or write them.
 //!
 //! ```text
 //! /zookeeper/tenants                its data version orders all changes to tenants
-//! /zookeeper/tenants/roots/KEY      the owner of a root, whose hard quota is always enforced
+//! /zookeeper/tenants/roots/KEY      the owner of a root, whose ACL guards its subtree and whose hard quota is enforced
 //! /zookeeper/tenants/logins/USER    the password verifiers of a user, one per line
 //! /zookeeper/tenants/acl:KEY        the ACL that a root had before its tenant's login
 //! /zookeeper/tenants/session-key    the key from which secret session passwords are derived
@@ -23,8 +23,14 @@ pub const ROOTS_PATH: &str = "/zookeeper/tenants/roots";
 /// Parent of the lists of password verifiers.
 pub const LOGINS_PATH: &str = "/zookeeper/tenants/logins";
 
+/// The znodes that every registry has, parents first.
+pub const REGISTRY_DIRECTORIES: [&str; 3] = [REGISTRY_PATH, ROOTS_PATH, LOGINS_PATH];
+
 /// Path of the [`SessionKey`].
 pub const SESSION_KEY_PATH: &str = "/zookeeper/tenants/session-key";
+
+/// Maximum length of a tenant's root.
+pub const ROOT_LEN_MAX: usize = 200;
 
 /// Prefix of the user names of tenants. Once the registry exists, such a user needs a registered password.
 pub const USER_PREFIX: &str = "zktenant.";
@@ -37,6 +43,13 @@ pub const ANY_HASH: &str = "*";
 #[must_use]
 pub fn root_record_path(root: &str) -> String {
     format!("{ROOTS_PATH}/{}", root.replace('/', ":"))
+}
+
+/// Returns the root whose record is at `path`.
+#[must_use]
+pub fn root_of_record(path: &str) -> Option<String> {
+    let key = path.strip_prefix(ROOTS_PATH)?.strip_prefix('/')?;
+    (!key.contains('/')).then(|| key.replace(':', "/"))
 }
 
 /// Returns the path of the ACL that `root` had before its tenant's login.
@@ -159,13 +172,10 @@ impl<'a> SessionKey<'a> {
         session.0 & Self::MASK == Self::COVERED
     }
 
-    /// Returns the id for a new session that would otherwise get `id`.
+    /// Returns the covered id for a new session that would otherwise get `id`.
     #[must_use]
-    pub fn id_for(self, id: SessionId) -> SessionId {
-        match self.is_on {
-            true => SessionId(id.0 & !Self::MASK | Self::COVERED),
-            false => id,
-        }
+    pub fn cover(id: SessionId) -> SessionId {
+        SessionId(id.0 & !Self::MASK | Self::COVERED)
     }
 }
 

@@ -95,11 +95,24 @@ fn history_file() -> Option<PathBuf> {
     Some(directory.join("cli_history"))
 }
 
+/// Whether `line` may have a password, even if its command is mistyped in another letter case.
+fn has_password(line: &str) -> bool {
+    line.to_ascii_lowercase().contains("addauth")
+}
+
+/// Adds `line` to the history, unless it has a password.
+fn remember(editor: &mut Editor<ShellCompleter, FileHistory>, line: &str) {
+    if !has_password(line)
+        && let Err(e) = editor.add_history_entry(line)
+    {
+        eprintln!("cannot add the line to the history: {e}");
+    }
+}
+
 /// Reads lines from the terminal and runs them until `quit` or the end of the input.
 pub fn run(shell: &mut Shell, events: &Events) {
     let config = Config::builder()
         .completion_type(CompletionType::List)
-        .auto_add_history(true)
         .history_ignore_space(true);
     let config = config.max_history_size(HISTORY_LEN).map(|c| c.build());
     let editor = config.and_then(Editor::<ShellCompleter, FileHistory>::with_config);
@@ -119,6 +132,13 @@ pub fn run(shell: &mut Shell, events: &Events) {
         // Ignore errors: the history file does not exist on the first run.
         editor.load_history(file).ok();
     }
+    // An earlier release may have saved logins.
+    let saved: Vec<String> = editor.history().iter().cloned().collect();
+    if saved.iter().any(|line| has_password(line)) && editor.clear_history().is_ok() {
+        for line in &saved {
+            remember(&mut editor, line);
+        }
+    }
     if let Ok(mut printer) = editor.create_external_printer() {
         events.set_printer(Box::new(move |text| {
             printer.print(format!("{text}\n")).ok();
@@ -130,7 +150,8 @@ pub fn run(shell: &mut Shell, events: &Events) {
         if let Some(nodes) = editor.helper_mut() {
             *nodes.client.lock().unwrap_or_else(PoisonError::into_inner) = shell.client();
         }
-        match editor.readline(&shell.prompt()) {
+        let read = editor.readline(&shell.prompt());
+        match read.inspect(|line| remember(&mut editor, line)) {
             Ok(line) if shell.run_line(&line) == Next::Continue => {}
             Ok(_) | Err(ReadlineError::Eof) => break,
             // Ctrl-C discards the current line but keeps the shell running.

@@ -92,6 +92,40 @@ pub fn is_security(name: &str) -> bool {
     })
 }
 
+/// Prefixes of keys for which the wrong letter case is an error, not a warning. Ignoring such a key could make a member
+/// run standalone or disable a security feature.
+pub(crate) const CRITICAL_KEY_PREFIXES: [&str; 11] = [
+    "server.",
+    "group.",
+    "weight.",
+    "dynamicConfigFile",
+    "quorate.members.",
+    "quorate.migration.",
+    "quorate.site.",
+    "sslQuorum",
+    "quorum.auth.",
+    "sessionRequireClientSASLAuth",
+    "enforce.auth.",
+];
+
+/// Whether ignoring the key `name` could leave a server open to others, or without its members.
+pub fn is_critical(name: &str) -> bool {
+    // These keys of the same groups restrict nothing.
+    const HARMLESS: [&str; 4] = [
+        "skipACL",
+        "admin.serverPort",
+        "admin.commandURL",
+        "admin.idleTimeout",
+    ];
+    let is_listed = is_security(name)
+        || is_tls(name)
+        || name == "clientPortAddress"
+        || CRITICAL_KEY_PREFIXES
+            .iter()
+            .any(|start| name.starts_with(start));
+    is_listed && !HARMLESS.contains(&name)
+}
+
 /// Returns the default and the range of the integer key `name`.
 ///
 /// # Panics

@@ -21,6 +21,9 @@ use crate::ensemble::validate::{BACKUP_CONTAINER, RESTORE_CONTAINER, ValidatedEn
 /// Name of the backup agent's container port.
 const PORT_NAME: &str = "backup";
 
+/// A retention period within which nothing expires.
+const KEEP_ALL: &str = "36500d";
+
 /// Name and mount path of the volume that stores backups.
 const STORE_VOLUME: (&str, &str) = ("quorate-backups", "/backups");
 
@@ -140,7 +143,11 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
         "--snapshot-every",
         &backup.snapshot_every,
         "--keep",
-        &backup.keep_for,
+        if backup.is_pruning_held {
+            KEEP_ALL
+        } else {
+            &backup.keep_for
+        },
         "--listen",
         &listen,
     ];

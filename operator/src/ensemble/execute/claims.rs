@@ -29,7 +29,12 @@ pub(super) async fn update(
     let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
     let newest = observed.newest_record().unwrap_or_default();
-    let record = Record::next(&persisted.object, &persisted.status, &newest);
+    let record = Record::next(
+        (&persisted.object, &persisted.status),
+        ensemble,
+        &newest,
+        observed.claim_uids(),
+    );
     for (claim, patch) in patches(ensemble, observed, &persisted.plan, &record) {
         let rejection = merge_patch(&api, claim, patch, "annotate the claim of a volume").await?;
         outcome.claim_annotation_failed |= rejection.is_some();

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use quorate_admin::BackupPage;
 use quorate_admin::balance::{LoadPage, ShedReply, ShedRequest};
+use quorate_admin::session_protection::ProtectionReply;
 use quorate_admin::site::{RegistryWrite, Survey, SurveyRequest};
 use quorate_admin::tenant::{Registry, RootClaim, TenantReply, TenantRequest, registry};
 use quorate_crd::SiteServerState;
@@ -250,6 +251,22 @@ impl Members for FakeMembers {
     ) -> Result<ShedReply, MemberCommandError> {
         self.command(("shed-connections", ip, credential), |_, zab, id| {
             Ok(zab.shed(id, request))
+        })
+        .await
+    }
+
+    async fn protect_sessions(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        enabled: bool,
+    ) -> Result<ProtectionReply, MemberCommandError> {
+        self.command(("protect-sessions", ip, credential), |_, zab, id| {
+            zab.leader_of(id).ok_or("not serving")?;
+            zab.tenants.protect_sessions(enabled);
+            Ok(ProtectionReply {
+                earlier_sessions: 0,
+            })
         })
         .await
     }

@@ -7,13 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_admin::tenant::testing::MemoryTree;
-use quorate_admin::tenant::{TenantAction, TenantReply, TenantRequest, Tree};
+use quorate_admin::tenant::{
+    TenantAction, TenantReply, TenantRequest, Tree, plan_session_protection,
+};
 use serde_json::Value;
 use zk_wire::Acl;
 use zk_wire::client::{MultiOp, Request};
 use zk_wire::data::perms;
 use zk_wire::digest_md5::client_verifier;
-use zk_wire::tenant::{PasswordEntry, RecordedRoot, login_path, root_record_path};
+use zk_wire::tenant::{
+    PasswordEntry, RecordedRoot, SESSION_KEY_PATH, SessionKey, login_path, root_record_path,
+};
 
 use super::NAMESPACE;
 use super::cluster::Cluster;
@@ -98,6 +102,17 @@ fn record_renewal(tree: &MemoryTree, backup: &MemoryTree, root: &str) -> Option<
 }
 
 impl Tenants {
+    pub(crate) fn protect_sessions(&mut self, is_on: bool) {
+        for write in plan_session_protection(&self.tree, is_on, b"secret") {
+            self.tree.execute(&write).unwrap();
+        }
+    }
+
+    pub(crate) fn protects_sessions(&self) -> bool {
+        let key = self.tree.znode(SESSION_KEY_PATH);
+        key.is_some_and(|(data, ..)| SessionKey::parse(&data).is_some_and(|key| key.is_on))
+    }
+
     /// Creates a znode as the application of `tenant`, unless it exists or has no parent.
     pub(crate) fn write(&mut self, tenant: &str, path: &str, is_ephemeral: bool) {
         let acl = vec![Acl::world(perms::ALL)];
@@ -187,9 +202,8 @@ impl Tenants {
         let login = self.login(&tenant["spec"]["login"], secret.unwrap_or(&Value::Null));
         let has_root = self.tree.znode(&claim.1).is_some()
             && (self.data.get(&claim.1)).is_none_or(|(owner, _)| *owner == claim.0);
-        let is_tree_open = is_open(self.tree.znode("/").unwrap().1, perms::ADMIN);
-        let has_open_node =
-            (self.tree.subtree(&claim.1)).any(|(_, acl, _)| is_open(acl, !perms::READ));
+        let root = self.tree.znode(&claim.1);
+        let is_root_open = root.is_some_and(|(_, acl, _)| is_open(acl, !perms::READ));
         let is_ready = ready["status"] == "True";
         let is_isolated = isolated["status"] == "True";
         let falsehoods = [
@@ -208,7 +222,7 @@ impl Tenants {
             ),
             (is_isolated && !is_ready, "is Isolated, but not Ready"),
             (
-                is_isolated && (is_tree_open || has_open_node),
+                is_isolated && is_root_open,
                 "is Isolated, but open to everyone",
             ),
             (

@@ -182,6 +182,7 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         duplicate_id: None,
         capacity: None,
         leader_changes: Vec::new(),
+        protects_sessions: None,
         is_previous_release: false,
         blocker: None,
     }

@@ -17,6 +17,7 @@ use crate::ensemble::observe::{
     ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, SITE_ANNOTATION, STATE_ANNOTATION,
     ServerVolume,
 };
+use crate::ensemble::record::restored_from;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::ConfigVersion;
 
@@ -32,6 +33,8 @@ pub(super) enum AdoptionBlocker {
     AmbiguousVolumes(String),
     /// The spec asks for a standby, but the volumes are those of a promoted site.
     PromotedVolumes(String),
+    /// The spec asks for a restore, but the volumes have other data.
+    OtherData(String),
 }
 
 /// Returns the status with which the ensemble continues on its volumes; `None` if it is new.
@@ -75,6 +78,7 @@ pub(super) fn adopt(
     }
     if let Some(members) = &members {
         check_not_promoted(ensemble, observed, members)?;
+        check_restore_source(ensemble, observed)?;
     }
     Ok(Some(rebuilt_status(
         object,
@@ -103,6 +107,27 @@ fn check_not_promoted(
         "spec.site.role is Standby, but the volumes are from a promotion that gave this site all votes, so no server \
          starts. If this site has the current data, set the role to Voter. If another site has continued instead, \
          give up the writes since the promotion and start empty: kubectl delete pvc -n {namespace} -l \
+         {ENSEMBLE_LABEL}={name}"
+    )))
+}
+
+/// Checks that a new ensemble with `spec.bootstrap.fromBackup` does not start on data from elsewhere.
+fn check_restore_source(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Result<(), AdoptionBlocker> {
+    let recorded = observed
+        .newest_record()
+        .and_then(|record| record.restored_from);
+    let other = restored_from(ensemble).filter(|wanted| Some(wanted) != recorded.as_ref());
+    let Some(wanted) = other.filter(|_| observed.is_new()) else {
+        return Ok(());
+    };
+    let (name, namespace) = (&ensemble.name, &ensemble.namespace);
+    Err(AdoptionBlocker::OtherData(format!(
+        "the volumes have data that did not come from {wanted}, so no server starts. To continue with that data, delete the \
+         ZkEnsemble, and create it without spec.bootstrap. To replace the data, first check that the backup restores, in a \
+         ZkEnsemble of another name without spec.backup. Then give the data up: kubectl delete pvc -n {namespace} -l \
          {ENSEMBLE_LABEL}={name}"
     )))
 }

@@ -10,7 +10,7 @@ use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{ServerVolume, VolumeOrigin};
 use crate::ensemble::record::Record;
 use crate::ensemble::validate::validate;
-use crate::fixtures::{backup, defaults, ensemble, healthy, set_owner, valid, volume};
+use crate::fixtures::{backup, defaults, ensemble, from_backup, healthy, set_owner, valid, volume};
 use crate::members::ConfigVersion;
 
 const OLD: &str = "old-id";
@@ -250,7 +250,12 @@ fn volumes_of_a_multi_cluster_member_are_refused_under_a_missing_or_different_si
 fn volumes_of(object: &ZkEnsemble, ids: &[u8]) -> Observed {
     let ensemble = validate(object, &defaults()).unwrap().unwrap();
     let lines = [1, 2, 3].map(|id| server_line(&ensemble, id, true));
-    let record = Record::next(object, object.status.as_ref().unwrap(), &Record::default());
+    let record = Record::next(
+        (object, object.status.as_ref().unwrap()),
+        &ensemble,
+        &Record::default(),
+        [].into(),
+    );
     let origin = VolumeOrigin {
         ensemble_id: Some(OLD.to_owned()),
         members: Some(
@@ -295,8 +300,10 @@ fn tls_phase_and_assigned_ids_are_restored_from_volumes_only_if_servers_run() {
             "zones": [{"name": "b", "idBase": 64, "desired": 1, "current": 1, "ready": 1}]},
     }))
     .unwrap();
-    let newer = Record::next(&ensemble(3), &status, &observed.newest_record().unwrap());
-    assert_eq!(Record::next(&ensemble(3), &status, &newer), newer);
+    let next =
+        |newest: &Record| Record::next((&ensemble(3), &status), &valid(3), newest, [].into());
+    let newer = next(&observed.newest_record().unwrap());
+    assert_eq!(next(&newer), newer);
     observed.volumes.get_mut(&2).unwrap().origin.state = Some(json!(newer).to_string());
     let stopped = adopt(new(3), &observed).unwrap();
     assert_eq!(
@@ -408,4 +415,91 @@ fn single_pvc_copied_from_another_ensemble_does_not_block_a_running_ensemble() {
 fn cloning_without_copied_volumes_is_blocked_and_reports_the_expected_pvc() {
     let why = blocked(cloning(new(3), "prod/demo"), &left(&[]), "VolumesUnclear");
     assert!(why.contains("data-demo-voter-0"), "{why}");
+}
+
+/// Returns three retained volumes with `record`.
+fn retained_with(record: &Record) -> Observed {
+    let annotated = |id| {
+        let origin = VolumeOrigin {
+            state: Some(json!(record).to_string()),
+            ..origin(OLD, 5, &[1, 2, 3])
+        };
+        let uid = format!("claim-{id}");
+        (
+            id,
+            ServerVolume {
+                origin,
+                uid,
+                ..volume(&valid(3), id)
+            },
+        )
+    };
+    Observed {
+        volumes: [1, 2, 3].map(annotated).into(),
+        ..Observed::default()
+    }
+}
+
+#[test]
+fn restore_is_refused_on_volumes_whose_data_came_from_elsewhere() {
+    let mut object = new(3);
+    object.spec.bootstrap = from_value(json!({"fromBackup": from_backup()})).unwrap();
+    let own =
+        crate::ensemble::record::restored_from(&validate(&object, &defaults()).unwrap().unwrap());
+    for (restored_from, is_refused) in [
+        (None, true),
+        (Some("s3://other".to_owned()), true),
+        (own, false),
+    ] {
+        let home = valid(3).home();
+        let observed = retained_with(&Record {
+            home,
+            restored_from,
+            ..Record::default()
+        });
+        let reason = adopt(object.clone(), &observed)
+            .err()
+            .map(|blocked| blocked.reason);
+        assert_eq!(reason, is_refused.then_some(Reason::RestoreFailed));
+        assert!(adopt(new(3), &observed).is_ok());
+    }
+}
+
+#[test]
+fn copied_claims_hold_the_pruning_of_the_backup_until_a_person_allows_it_for_this_object() {
+    let mut object = new(3);
+    object.spec.backup = Some(backup());
+    let uid = object.uid().unwrap();
+    for (recorded, allowed, is_held) in [
+        ("claim-2", None, false),
+        ("original", None, true),
+        ("original", Some("uid-of-the-original"), true),
+        ("original", Some(uid.as_str()), false),
+    ] {
+        let annotation = allowed.map(|uid| {
+            (
+                quorate_crd::PRUNE_BACKUP_ANNOTATION.to_owned(),
+                uid.to_owned(),
+            )
+        });
+        object.metadata.annotations = Some(annotation.into_iter().collect());
+        let record = Record {
+            home: valid(3).home(),
+            backup_url: crate::ensemble::record::backup_url(&object),
+            claim_uids: [recorded.to_owned()].into(),
+            ..Record::default()
+        };
+        let observed = retained_with(&record);
+        let ensemble = adopt(object.clone(), &observed).unwrap();
+        let ensemble = crate::ensemble::backup::with_held_pruning(ensemble, &object, &observed);
+        assert_eq!(ensemble.backup.as_ref().unwrap().is_pruning_held, is_held);
+        let next = Record::next(
+            (&object, &ZkEnsembleStatus::default()),
+            &ensemble,
+            &record,
+            observed.claim_uids(),
+        );
+        object.metadata.annotations = None;
+        assert_eq!(next.holds_pruning(&object, &observed.claim_uids()), is_held);
+    }
 }

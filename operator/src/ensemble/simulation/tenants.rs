@@ -66,6 +66,15 @@ impl Solr {
             .map_or(Value::Null, |object| object["status"].clone())
     }
 
+    /// Sets `spec.tenants.protectSessions` of the ensemble, and reconciles the ensemble.
+    async fn protect_sessions(&self, field: Value) {
+        let spec = json!({"tenants": {"protectSessions": field}});
+        (self.world.cluster().store).change("zkensembles", "demo", |object| {
+            merge(&mut object["spec"], &spec)
+        });
+        work(&self.world, &[&self.operator], 3).await;
+    }
+
     async fn delete(&self, when_deleted: &str) -> Value {
         assert!(
             self.world
@@ -106,19 +115,40 @@ impl Solr {
 
 pub(super) async fn calls_of_tenants() -> BTreeSet<Site> {
     let failpoints = Failpoints::default();
-    Solr::start(&failpoints).await.delete("Retain").await;
+    let solr = Solr::start(&failpoints).await;
+    solr.protect_sessions(json!(true)).await;
+    solr.delete("Retain").await;
     failpoints.reached().into_keys().collect()
 }
 
 #[tokio::test]
-async fn tenant_reports_its_usage_and_open_nodes_and_restarts_no_server() {
+async fn declared_protection_of_sessions_applies_without_a_tenant_and_outlasts_its_field() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    solr.protect_sessions(json!(true)).await;
+    assert_eq!(
+        solr.edit(json!({})).await["conditions"][1]["status"],
+        "True"
+    );
+    solr.delete("Retain").await;
+    for (field, expected) in [
+        (Value::Null, true),
+        (json!(false), false),
+        (Value::Null, false),
+    ] {
+        solr.protect_sessions(field).await;
+        assert_eq!(solr.world.zab().tenants.protects_sessions(), expected);
+    }
+}
+
+#[tokio::test]
+async fn tenant_reports_its_usage_and_restarts_no_server() {
     let solr = Solr::start(&Failpoints::default()).await;
     let pods = solr.world.cluster().pod_uids();
     let status = solr
         .edit(json!({"quota": {"nodes": 10, "bytes": "1Ki"}}))
         .await;
     assert_eq!(status["usage"]["summary"], "2/10 znodes, 4/1024 bytes");
-    assert_eq!(status["conditions"][1]["reason"], "OpenNodes");
+    assert_eq!(status["conditions"][1]["reason"], "SessionsOpen");
     assert_eq!(status["binding"]["name"], "solr-zookeeper");
     let expected = [
         "bytes 4",

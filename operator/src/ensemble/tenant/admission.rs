@@ -229,7 +229,6 @@ impl Admitted<'_> {
             });
         // Two consents for one root would let their tenants take it from each other for ever.
         let consent = (rules.adopt.iter()).rfind(|consent| consent.root == tenant.spec.root);
-        let is_migrating = self.ensemble.spec.migration.is_some();
         Ok(TenantAction::Provision(Provision {
             login,
             readers: readers.collect(),
@@ -243,7 +242,6 @@ impl Admitted<'_> {
             previous,
             keeps_earlier_acl: (tenant.spec.login.as_ref()).is_some_and(|login| !login.exclusive),
             needs_root: origin(tenant).is_some(),
-            protects_sessions: rules.protect_sessions.map(|is_on| is_on && !is_migrating),
         }))
     }
 }

@@ -17,7 +17,7 @@ use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::printable;
 use crate::metrics::TenantGauges;
 
-/// Whether no other client can change the tenant's znodes or end its sessions.
+/// Whether only the tenant and its readers can use its znodes, and no other client can end its sessions.
 const ISOLATED: &str = "Isolated";
 
 /// A condition's status, reason and message.
@@ -126,92 +126,67 @@ fn denial(usage: &TenantUsage) -> String {
 }
 
 fn isolation(tenant: &ZkTenant, usage: &TenantUsage) -> Verdict<'static> {
-    match opening_of_tenant(tenant, usage).or_else(|| opening_of_ensemble(usage)) {
-        Some((reason, message)) => (False, reason, message),
-        None => {
-            let message = "no other client can change a znode, join as a server or take over a session, but an open \
-                           connection keeps its rights when its password is revoked";
-            (True, "AclsSet", message.to_owned())
-        }
-    }
-}
-
-/// Returns the reason and the message for the first ACL or password that admits others.
-fn opening_of_tenant(tenant: &ZkTenant, usage: &TenantUsage) -> Option<(&'static str, String)> {
-    Some(if usage.skips_acls {
+    let login = tenant.spec.login.as_ref();
+    let (namespace, ensemble) = ensemble_of(tenant);
+    let by_owner =
+        |cause: &str, remedy: &str| format!("{cause}; have the ensemble's owner {remedy}");
+    let (reason, message) = if login.is_none() {
         (
-            "AclsSkipped",
-            "the ensemble checks no ACLs; remove skipACL from its config".to_owned(),
-        )
-    } else if tenant.spec.login.is_none() {
-        (
-            "NoLogin",
+            "RootOpen",
             "the root is open to everyone; set spec.login".to_owned(),
         )
+    } else if usage.has_earlier_acl {
+        let message = "the root still has the ACL from before its login; restart the application with the Secret, and \
+                       then set login.exclusive";
+        ("RootOpen", message.to_owned() + &denial(usage))
     } else if usage.previous_passwords > 0
-        && (tenant.spec.login.as_ref()).is_some_and(|login| !login.accept_previous_passwords)
+        && login.is_some_and(|login| !login.accept_previous_passwords)
     {
         let message = "another site keeps a previous password valid; set login.acceptPreviousPasswords to false there too, \
                        or, if that site is gone, have the ensemble's owner add it to spec.site.removedSites";
         ("PreviousPasswords", message.to_owned())
-    } else if usage.has_earlier_acl {
-        let message = "the root still has the ACL from before its login; restart the application with the Secret, and \
-                       then set login.exclusive";
-        ("EarlierAcl", message.to_owned() + &denial(usage))
-    } else {
-        let message = format!(
-            "others may change {} of the znodes, such as {}, which is open to {}; ACLs are not inherited, so configure the application \
-             to set them, and correct existing ones with setAcl",
-            usage.open_nodes,
-            printable(usage.open_example.as_ref()?),
-            printable(usage.open_to.as_deref().unwrap_or("everyone"))
-        );
-        ("OpenNodes", message)
-    })
-}
-
-/// Returns the reason and the message for the first way in that only the ensemble's owner can close.
-fn opening_of_ensemble(usage: &TenantUsage) -> Option<(&'static str, String)> {
-    let by_owner = |reason, cause: &str, remedy: &str| {
-        (
-            reason,
-            format!("{cause}; have the ensemble's owner {remedy}"),
-        )
-    };
-    Some(if !usage.authenticates_peers {
-        by_owner(
-            "PeerPortsOpen",
-            "any pod can join the ensemble as a server",
-            "remove spec.tls.peer, restart the ensemble, and wait until its status.peerTls is Require",
-        )
-    } else if let Some(admin) = &usage.tree_admin {
-        let cause = format!(
-            "{} may change the ACL of /, and so get access to the whole tree",
-            printable(admin)
-        );
-        by_owner(
-            "TreeOpen",
-            &cause,
-            "run setAcl / world:anyone:cdrw as a super user",
-        )
-    } else if usage.is_tree_open {
-        let cause = "everyone may change the ACL of /, and so get access to the whole tree";
-        by_owner("TreeOpen", cause, "set spec.tenants.protectRoot")
+    } else if let Some((cause, remedy)) = opening_of_ensemble(usage) {
+        ("EnsembleOpen", by_owner(cause, remedy))
     } else if !usage.protects_sessions {
-        let remedy = "set spec.tenants.protectSessions, once no server is Apache's";
-        by_owner(
+        let remedy = format!("run kubectl quorate protect-sessions {ensemble} on -n {namespace}");
+        (
             "SessionsOpen",
-            "any client can take over a session and close it",
-            remedy,
+            by_owner("any client can take over a session and close it", &remedy),
         )
-    } else {
+    } else if let Some(path) = &usage.unprotected_ephemeral {
         let message = format!(
-            "the session that owns {} began before spec.tenants.protectSessions, so any client can close it; restart its \
-             client",
-            printable(usage.unprotected_ephemeral.as_ref()?)
+            "the session that owns {} began unprotected, so any client can close it; restart its client",
+            printable(path)
         );
         ("SessionsOpen", message)
-    })
+    } else {
+        let message = "no other client can use a znode, except readers, or join as a server or take over a session. But an \
+                       open connection keeps its rights when its password is revoked";
+        return (True, "AclsSet", message.to_owned());
+    };
+    (False, reason, message)
+}
+
+/// Returns the cause and the remedy if the ensemble lets a client past the ACL of every root.
+fn opening_of_ensemble(usage: &TenantUsage) -> Option<(&'static str, &'static str)> {
+    if usage.skips_acls {
+        Some((
+            "the ensemble checks no ACLs",
+            "remove skipACL from its config",
+        ))
+    } else if !usage.guards_subtrees {
+        Some((
+            "on a server of Apache or of 0.4.0, the root does not guard the znodes below it",
+            "finish the migration or the upgrade",
+        ))
+    } else if !usage.authenticates_peers {
+        Some((
+            "any pod can join the ensemble as a server",
+            "remove spec.tls.peer, restart the ensemble, and wait until its status.peerTls is Require",
+        ))
+    } else {
+        None
+    }
 }
 
 fn usage(tenant: &ZkTenant, measured: &TenantUsage) -> Usage {

@@ -258,13 +258,14 @@ fn tenant_of_an_earlier_release_keeps_its_published_password_and_those_that_only
 #[test]
 fn tenant_is_isolated_only_once_every_way_in_is_closed() {
     use quorate_admin::tenant::TenantUsage;
-    let closed = json!({"authenticatesPeers": true, "protectsSessions": true});
+    let closed =
+        json!({"authenticatesPeers": true, "protectsSessions": true, "guardsSubtrees": true});
     for (change, expected) in [
         (json!({}), "True AclsSet"),
-        (json!({"hasEarlierAcl": true}), "False EarlierAcl"),
-        (json!({"authenticatesPeers": false}), "False PeerPortsOpen"),
-        (json!({"treeAdmin": "digest:app"}), "False TreeOpen"),
-        (json!({"isTreeOpen": true}), "False TreeOpen"),
+        (json!({"hasEarlierAcl": true}), "False RootOpen"),
+        (json!({"authenticatesPeers": false}), "False EnsembleOpen"),
+        (json!({"skipsAcls": true}), "False EnsembleOpen"),
+        (json!({"guardsSubtrees": false}), "False EnsembleOpen"),
         (json!({"protectsSessions": false}), "False SessionsOpen"),
         (
             json!({"unprotectedEphemeral": "/solr/lock"}),

@@ -53,6 +53,8 @@ pub struct BackupSpec {
     pub store: BackupStore,
     /// Retention period of backups, such as `14d`.
     pub keep_for: String,
+    /// Whether nothing may expire, because the volumes are copies. The observation decides this.
+    pub is_pruning_held: bool,
     /// Interval between snapshot uploads, such as `24h`.
     pub snapshot_every: String,
 }
@@ -108,6 +110,7 @@ impl BackupSpec {
                 key: check_backup_suffix(&spec.encryption_key_secret_name)?,
             },
             keep_for: spec.keep_for.clone(),
+            is_pruning_held: false,
             snapshot_every: spec.snapshot_every.clone(),
         })
     }

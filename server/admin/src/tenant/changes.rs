@@ -7,7 +7,7 @@ use zk_wire::Acl;
 use zk_wire::client::request::NO_TTL;
 use zk_wire::client::{CreateOp, CreateRequest, MultiOp, Request};
 use zk_wire::data::perms;
-use zk_wire::tenant::{LOGINS_PATH, REGISTRY_PATH, ROOTS_PATH};
+use zk_wire::tenant::{REGISTRY_DIRECTORIES, REGISTRY_PATH};
 
 use super::Tree;
 
@@ -148,7 +148,7 @@ impl Changes {
                 data: Some(Bytes::new()),
                 version,
             }],
-            None => [REGISTRY_PATH, ROOTS_PATH, LOGINS_PATH]
+            None => REGISTRY_DIRECTORIES
                 .map(|path| creation(path, b"", read_only()))
                 .into(),
         };

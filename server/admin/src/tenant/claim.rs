@@ -1,7 +1,7 @@
 //! Decides whether a tenant may have a root. The provisioning runs as a superuser, so no ACL protects the data of others.
 
 use zk_wire::path::is_within;
-use zk_wire::tenant::login_path;
+use zk_wire::tenant::{ROOT_LEN_MAX, login_path};
 
 use super::changes::{Changes, ancestors, read_only};
 use super::isolation::identity;
@@ -11,9 +11,6 @@ use super::{Login, Provision, Refusal, TenantRequest, Tree};
 
 /// Maximum number of roots in the registry, including those whose data was kept.
 const ROOTS_MAX: usize = 1000;
-
-/// Maximum length of a root.
-const ROOT_LEN_MAX: usize = 200;
 
 /// Maximum number of outdated records that one claim deletes.
 const OUTDATED_MAX: usize = 50;

@@ -1,10 +1,10 @@
-//! Measures a tenant's subtree and the ways into it, and plans the changes that close those of the whole ensemble.
+//! Measures a tenant's subtree and the ways into it, and plans the change of the ACL of `/`.
 
 use zk_wire::data::perms;
 use zk_wire::tenant::{SESSION_KEY_PATH, SessionKey};
 use zk_wire::{Acl, SessionId};
 
-use super::changes::{Changes, private};
+use super::changes::Changes;
 use super::{AuthSupport, Login, Provision, TenantRequest, TenantUsage, Tree, adoption, records};
 
 /// The permissions that change a znode or its children.
@@ -16,9 +16,6 @@ pub(super) fn measure(
     request: &TenantRequest,
     wanted: &Provision,
 ) -> TenantUsage {
-    let top = tree.znode("/").map_or(&[][..], |(_, acl, _)| acl);
-    let is_admin = |entry: &&Acl| entry.perms & perms::ADMIN != 0 && !is_everyone(entry);
-    let tree_admin = top.iter().find(is_admin).map(describe);
     let key = tree.znode(SESSION_KEY_PATH).map(|(data, ..)| data);
     let user = wanted.user_of(request);
     let is_own = |entry: &Acl| match &wanted.login {
@@ -27,10 +24,7 @@ pub(super) fn measure(
         None => false,
     };
     let mut usage = TenantUsage {
-        is_tree_open: grants_everyone(top, perms::ADMIN)
-            || tree_admin.is_some()
-            || !auth.authenticates_peers,
-        tree_admin,
+        guards_subtrees: !auth.has_apache_members,
         authenticates_peers: auth.authenticates_peers,
         protects_sessions: (key.as_deref().and_then(SessionKey::parse))
             .is_some_and(|key| key.is_on),
@@ -40,6 +34,12 @@ pub(super) fn measure(
         previous_passwords: records::previous_password_count(tree, &user),
         ..TenantUsage::default()
     };
+    let admits_others = |acl: &[Acl]| {
+        acl.is_empty() || (acl.iter()).any(|entry| entry.perms & CHANGE != 0 && !is_own(entry))
+    };
+    let is_root_open = tree
+        .znode(&request.root)
+        .is_some_and(|(_, acl, _)| admits_others(acl));
     for (path, acl, stat) in tree.subtree(&request.root) {
         usage.nodes += 1;
         usage.bytes += u64::from(stat.data_length.unsigned_abs());
@@ -47,15 +47,12 @@ pub(super) fn measure(
             usage.unprotected_ephemeral = Some(path.clone());
         }
         let writers = || acl.iter().filter(|entry| entry.perms & CHANGE != 0);
-        let other = writers().find(|entry| !is_own(entry));
-        if other.is_some() && !writers().any(|entry| is_own(entry) || is_everyone(entry)) {
-            usage.denied_example = Some(path.clone());
+        if writers().next().is_some() && !writers().any(|entry| is_own(entry) || is_everyone(entry))
+        {
+            usage.denied_example = Some(path);
         }
-        if other.is_some() || acl.is_empty() {
-            usage.open_nodes += 1;
-            usage.open_to = other.filter(|entry| !is_everyone(entry)).map(describe);
-            usage.open_example = Some(path);
-        }
+        usage.open_nodes +=
+            u64::from((is_root_open || !usage.guards_subtrees) && admits_others(acl));
     }
     usage
 }
@@ -66,11 +63,6 @@ pub(super) fn identity(entry: &Acl) -> (&str, &str) {
         [&entry.id.scheme, &entry.id.id].map(|text| text.as_deref().unwrap_or_default());
     let user = id.split_once(':').filter(|_| scheme == "digest");
     (scheme, user.map_or(id, |(user, _)| user))
-}
-
-fn describe(entry: &Acl) -> String {
-    let (scheme, id) = identity(entry);
-    format!("{scheme}:{id}")
 }
 
 /// Whether `entry` is for `world:anyone`, or for all IP addresses.
@@ -101,20 +93,4 @@ pub(super) fn protect_tree(tree: &impl Tree, changes: &mut Changes) {
         entry.perms &= !perms::ADMIN;
     }
     changes.ensure(tree, "/", None, acl);
-}
-
-/// Sets whether the passwords of new sessions depend on a secret key. The key never changes, because existing sessions depend on it.
-pub(super) fn protect_sessions(
-    tree: &impl Tree,
-    auth: &AuthSupport,
-    is_on: bool,
-    changes: &mut Changes,
-) {
-    let found = tree.znode(SESSION_KEY_PATH).map(|(data, ..)| data);
-    let found = found.as_deref().and_then(SessionKey::parse);
-    if is_on || found.is_some() {
-        let secret = found.map_or(&auth.random[..], |key| key.secret);
-        let data = SessionKey { is_on, secret }.encode();
-        changes.ensure(tree, SESSION_KEY_PATH, Some(&data), private());
-    }
 }

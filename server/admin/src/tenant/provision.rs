@@ -69,9 +69,6 @@ pub(super) fn changes(
     if wanted.protects_tree {
         isolation::protect_tree(tree, &mut changes);
     }
-    if let Some(is_on) = wanted.protects_sessions {
-        isolation::protect_sessions(tree, auth, is_on, &mut changes);
-    }
     Ok(changes)
 }
 

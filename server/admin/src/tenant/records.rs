@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use zk_wire::tenant::{
-    PasswordEntry, ROOTS_PATH, RecordedRoot, earlier_acl_path, login_path, root_record_path,
+    PasswordEntry, ROOTS_PATH, RecordedRoot, earlier_acl_path, login_path, root_of_record,
+    root_record_path,
 };
 
 use super::changes::{Changes, private, read_only};
 use super::{Login, Provision, Refusal, RootClaim, TenantAction, TenantRequest, Tree, user_name};
 
 /// Number of earlier passwords of one site that can stay valid.
-pub const PREVIOUS_PASSWORDS_MAX: usize = 3;
+pub const PREVIOUS_PASSWORDS_MAX: usize = 1;
 
 /// The data of a root's record, as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,8 +56,7 @@ impl RootRecord {
     /// Iterates over all roots with their records.
     pub(super) fn all(tree: &impl Tree) -> impl Iterator<Item = (String, Self)> {
         tree.subtree(ROOTS_PATH).filter_map(|(path, ..)| {
-            let key = path.strip_prefix(ROOTS_PATH)?.strip_prefix('/')?;
-            let root = key.replace(':', "/");
+            let root = root_of_record(&path)?;
             Self::read(tree, &root).map(|record| (root, record))
         })
     }

@@ -219,12 +219,12 @@ fn certificate_subject_of_another_tenant_is_refused_until_that_tenant_is_release
 }
 
 #[test]
-fn rotation_keeps_three_previous_passwords_until_they_are_revoked() {
+fn rotation_keeps_the_previous_password_until_it_is_revoked() {
     let mut tree = MemoryTree::default();
     for verifier in ["1", "2", "3", "4", "5"] {
         send(&mut tree, "a/a", "/a", provision(password(verifier, true)));
     }
-    assert_eq!(verifiers(&tree, "a/a"), ["5", "4", "3", "2"]);
+    assert_eq!(verifiers(&tree, "a/a"), ["5", "4"]);
     send(&mut tree, "a/a", "/a", provision(password("5", false)));
     assert_eq!(verifiers(&tree, "a/a"), ["5"]);
 }
@@ -290,32 +290,61 @@ fn delayed_request_changes_nothing_after_a_release_or_a_rotation() {
 }
 
 #[test]
-fn usage_counts_open_nodes_and_reports_an_open_tree_until_it_is_protected() {
+fn usage_counts_open_nodes_only_while_the_root_admits_others() {
     let mut tree = MemoryTree::default();
-    send(&mut tree, "a/a", "/a", plain());
+    send(&mut tree, "a/a", "/a", provision(Provision::default()));
     tree.create("/a/open", b"123", open(), 0).unwrap();
-    tree.create("/a/open/deep", b"", vec![Acl::world(perms::ADMIN)], 0)
-        .unwrap();
     tree.create("/a/readable", b"45", vec![Acl::world(perms::READ)], 0)
         .unwrap();
-    for protects_tree in [false, true] {
+    for (keeps_earlier_acl, open_nodes) in [(true, 2), (false, 0)] {
         let expected = TenantUsage {
-            nodes: 4,
+            nodes: 3,
             bytes: 5,
-            open_nodes: 2,
-            open_example: Some("/a/open".to_owned()),
-            is_tree_open: !protects_tree,
+            open_nodes,
+            has_earlier_acl: keeps_earlier_acl,
+            guards_subtrees: true,
             authenticates_peers: true,
             ..TenantUsage::default()
         };
         let wanted = provision(Provision {
-            protects_tree,
+            keeps_earlier_acl,
             ..password("one", true)
         });
         assert_eq!(
             send(&mut tree, "a/a", "/a", wanted),
             TenantReply::Provisioned(expected.into())
         );
+    }
+}
+
+#[test]
+fn protected_tree_lets_nobody_change_the_acl_of_its_top() {
+    let mut tree = MemoryTree::default();
+    let wanted = provision(Provision {
+        protects_tree: true,
+        ..password("one", true)
+    });
+    send(&mut tree, "a/a", "/a", wanted);
+    let grants = |wanted| grants_everyone(tree.znode("/").unwrap().1, wanted);
+    assert_eq!([perms::ADMIN, perms::CREATE].map(grants), [false, true]);
+}
+
+#[test]
+fn session_key_keeps_its_secret_when_protection_is_turned_off_and_on() {
+    let mut tree = MemoryTree::default();
+    for (is_on, random, expected) in [
+        (false, "a", None),
+        (true, "b", Some("1b")),
+        (false, "c", Some("0b")),
+        (true, "d", Some("1b")),
+    ] {
+        for write in plan_session_protection(&tree, is_on, random.as_bytes()) {
+            tree.execute(&write).unwrap();
+        }
+        let key = tree
+            .znode(zk_wire::tenant::SESSION_KEY_PATH)
+            .map(|(data, ..)| data);
+        assert_eq!(key.as_deref(), expected.map(str::as_bytes));
     }
 }
 
@@ -383,16 +412,12 @@ fn only(scheme: &str, id: &str) -> Vec<Acl> {
 }
 
 #[test]
-fn usage_names_another_identity_that_may_change_a_node_and_a_node_that_excludes_the_tenant() {
+fn usage_names_a_node_that_excludes_the_tenant() {
     let own = || only("sasl", "zktenant.a.a");
-    for (acl, open_to, is_denied) in [
-        (own(), None, false),
-        (
-            [own(), only("ip", "10.0.0.0/8")].concat(),
-            Some("ip:10.0.0.0/8"),
-            false,
-        ),
-        (only("digest", "legacy:hash"), Some("digest:legacy"), true),
+    for (acl, is_denied) in [
+        (own(), false),
+        ([own(), only("ip", "10.0.0.0/8")].concat(), false),
+        (only("digest", "legacy:hash"), true),
     ] {
         let mut tree = MemoryTree::default();
         send(&mut tree, "a/a", "/a", plain());
@@ -400,8 +425,6 @@ fn usage_names_another_identity_that_may_change_a_node_and_a_node_that_excludes_
         let TenantReply::Provisioned(usage) = send(&mut tree, "a/a", "/a", plain()) else {
             panic!("refused");
         };
-        assert_eq!(usage.open_nodes, u64::from(open_to.is_some()));
-        assert_eq!(usage.open_to.as_deref(), open_to);
         assert_eq!(usage.denied_example.is_some(), is_denied);
     }
 }
@@ -499,26 +522,14 @@ fn moving_tenant_is_refused_where_its_data_is_missing() {
 }
 
 #[test]
-fn usage_names_an_administrator_of_the_tree_and_a_lock_of_an_unprotected_session() {
+fn usage_names_a_lock_of_an_unprotected_session() {
     let mut tree = MemoryTree::default();
-    let named = Acl {
-        perms: perms::ALL,
-        id: Id::new("digest", "app:hash"),
-    };
-    let (path, acl) = ("/".to_owned(), Some(vec![named]));
-    tree.execute(&Request::SetAcl {
-        path,
-        acl,
-        version: 0,
-    })
-    .unwrap();
     send(&mut tree, "a/a", "/a", plain());
     tree.create("/a/lock", b"", open(), 7).unwrap();
     let TenantReply::Provisioned(usage) = send(&mut tree, "a/a", "/a", plain()) else {
         panic!("refused");
     };
-    assert!(usage.is_tree_open && !usage.protects_sessions);
-    assert_eq!(usage.tree_admin.unwrap(), "digest:app");
+    assert!(!usage.protects_sessions);
     assert_eq!(usage.unprotected_ephemeral.unwrap(), "/a/lock");
 }
 

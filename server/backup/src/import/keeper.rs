@@ -1,8 +1,8 @@
 //! Finds a snapshot of ClickHouse Keeper in a file, a directory or an object store, and loads it. The functions for
 //! local paths block.
 //!
-//! Writes in Keeper's log after the snapshot are not imported. If the log is at hand and has such a write, a directory
-//! is refused. A single file is the user's explicit choice, so it is imported with a warning.
+//! Writes in Keeper's log after the snapshot are not imported. A directory is therefore refused unless its log shows
+//! that there is no such write. A single file is the user's explicit choice, so it is imported with a warning.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -24,6 +24,9 @@ const SNAPSHOT_DIRS: [&str; 3] = [".", "snapshots", "coordination/snapshots"];
 
 /// The directories in which Keeper's usual configurations put changelogs, relative to the snapshot directory.
 const LOG_DIRS: [&str; 3] = [".", "../log", "../logs"];
+
+/// The reason why the log of a snapshot in an object store is not checked.
+const NOT_SEARCHED: &str = "an object store is not searched for it";
 
 /// The first bytes of an uncompressed snapshot of Apache ZooKeeper.
 const APACHE_MAGIC: &[u8] = b"ZKSN";
@@ -64,7 +67,8 @@ pub(crate) fn from_path(
             warn!("Keeper's log has writes from index {index} on, which are not imported");
         }
         Ok(Some(index)) => return Err(refusal(&name, KeeperError::LaterWrite { index })),
-        Err(why) => warn_log_unchecked(&name, &why),
+        Err(why) if is_named => warn_log_unchecked(&name, &why),
+        Err(why) => return Err(refusal(&name, KeeperError::LogUnchecked(why))),
     }
     let opened = File::open(&file).map_err(|source| file_error(&file, source))?;
     load(&name, opened)
@@ -82,15 +86,21 @@ pub(crate) fn named_object(store: &Store) -> Option<StoredSnapshot> {
     names::snapshot_index(&name).map(|_| StoredSnapshot { folder, name })
 }
 
-/// Returns the newest complete Keeper snapshot directly in the store's folder; `None` if it has no Keeper snapshots.
-pub(crate) async fn find_object(store: &Store) -> Result<Option<StoredSnapshot>, BackupError> {
+/// Refuses a folder of the store that has Keeper's snapshots, and names the newest complete one.
+pub(crate) async fn refuse_folder(store: &Store) -> Result<(), BackupError> {
     let names = store.list_names().await?;
     if !names.iter().any(|name| names::is_snapshot_or_marker(name)) {
-        return Ok(None);
+        return Ok(());
     }
-    let name = choose(store.url(), &names)?.to_owned();
-    let folder = store.clone();
-    Ok(Some(StoredSnapshot { folder, name }))
+    let object = format!(
+        "{}/{}",
+        store.url().trim_end_matches('/'),
+        choose(store.url(), &names)?
+    );
+    Err(refusal(
+        &object,
+        KeeperError::LogUnchecked(NOT_SEARCHED.to_owned()),
+    ))
 }
 
 /// Loads a snapshot while it is downloaded.
@@ -108,7 +118,7 @@ pub(crate) async fn from_store(
     };
     reader.progress.start(download.size);
     let object = BlockingDownload::start(download, None, reader.progress);
-    warn_log_unchecked(&name, "an object store is not searched for it");
+    warn_log_unchecked(&name, NOT_SEARCHED);
     spawn_blocking(move || load(&name, object)).await?
 }
 
@@ -184,15 +194,22 @@ fn find_snapshot_dir(dir: &Path) -> Result<Option<(PathBuf, Vec<String>)>, Backu
 fn first_later_write(file: &Path, log_dir: Option<&Path>) -> Result<Option<u64>, String> {
     let after = index_of(file).ok_or("the snapshot's name has no log index")?;
     let logs = changelogs(file.parent().unwrap_or(file), log_dir)?;
-    let mut outcome = match logs.is_empty() {
-        true => Err("no changelog was found; give its directory as --data-log-dir".to_owned()),
-        false => Ok(None),
+    let has_next = |indexes: &RangeInclusive<u64>| {
+        *indexes.end() >= after && indexes.start().saturating_sub(1) <= after
+    };
+    let mut outcome = match logs.iter().any(|(indexes, _)| has_next(indexes)) {
+        true => Ok(None),
+        false => Err(format!(
+            "no changelog continues from index {after}; give its directory as --data-log-dir"
+        )),
     };
     for (indexes, path) in logs.iter().filter(|(indexes, _)| *indexes.end() > after) {
-        let scanned = match path.extension().is_some_and(|ending| ending == "zstd") {
-            true => Err(io::Error::other("the file is compressed")),
-            false => File::open(path).and_then(|log| changelog::first_write(log, indexes, after)),
-        };
+        let scanned = File::open(path).and_then(|log| {
+            match path.extension().is_some_and(|ending| ending == "zstd") {
+                true => changelog::first_write(changelog::Decompressed::new(log), indexes, after),
+                false => changelog::first_write(log, indexes, after),
+            }
+        });
         match scanned {
             Ok(None) => {}
             Ok(Some(index)) => return Ok(Some(index)),

@@ -1,4 +1,4 @@
-//! Scans an uncompressed changelog of Keeper for writes after a snapshot. Follows ClickHouse's `Changelog.cpp`.
+//! Scans a changelog of Keeper for writes after a snapshot. Follows ClickHouse's `Changelog.cpp`.
 //!
 //! ```text
 //! record    u64 checksum, u8 version, u64 index, u64 term, i32 kind, u64 length, content      little-endian
@@ -10,6 +10,8 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::ops::RangeInclusive;
+
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 const RECORD_VERSION_MAX: u8 = 2;
 
@@ -59,6 +61,44 @@ pub(crate) fn first_write(
         skip(&mut content, rest)?;
     }
     Ok(None)
+}
+
+/// The content of a compressed changelog. Keeper begins another zstd frame each time that it opens the file.
+pub(crate) struct Decompressed<R> {
+    file: BufReader<R>,
+    decoder: FrameDecoder,
+}
+
+impl<R: Read> Decompressed<R> {
+    pub(crate) fn new(file: R) -> Self {
+        Self {
+            file: BufReader::new(file),
+            decoder: FrameDecoder::new(),
+        }
+    }
+}
+
+impl<R: Read> Read for Decompressed<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let damaged = |error| {
+            io::Error::other(format!(
+                "it is damaged, or Keeper has not closed it ({error})"
+            ))
+        };
+        while self.decoder.can_collect() == 0 {
+            if !self.decoder.is_finished() {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                self.decoder
+                    .decode_blocks(&mut self.file, one)
+                    .map_err(damaged)?;
+            } else if self.file.fill_buf()?.is_empty() {
+                return Ok(0);
+            } else {
+                self.decoder.reset(&mut self.file).map_err(damaged)?;
+            }
+        }
+        self.decoder.read(out)
+    }
 }
 
 fn field<const N: usize>(from: &mut impl Read) -> io::Result<[u8; N]> {

@@ -70,6 +70,12 @@ pub enum KeeperError {
         /// The log index of the first such write.
         index: u64,
     },
+    /// Keeper's log is missing or unreadable, for this reason.
+    #[error(
+        "Keeper's log may have writes that this snapshot lacks, and cannot be checked: {0}. If Keeper took the snapshot \
+         after its last write, give the path of this file instead of its directory"
+    )]
+    LogUnchecked(String),
     /// Reading the compressed bytes failed.
     #[error(transparent)]
     Read(io::Error),

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use zk_wire::Zxid;
 
 use super::faulty_store::FaultyStore;
@@ -73,6 +74,52 @@ async fn directory_import_uses_newest_complete_snapshot_and_fails_if_changelog_h
 }
 
 #[tokio::test]
+async fn directory_import_reads_a_compressed_changelog_and_fails_without_a_readable_one() {
+    let frame = |index, opcode| {
+        compress_to_vec(
+            &log_record(index, Some(opcode))[..],
+            CompressionLevel::Fastest,
+        )
+    };
+    let (idle, ping, write) = (frame(10, 1), frame(11, 11), frame(12, 5));
+    let whole = "changelog_1_100000.bin.zstd";
+    for (name, content, expected) in [
+        (whole, [&idle[..], &ping].concat(), None),
+        (
+            whole,
+            [&idle[..], &ping, &write].concat(),
+            Some("a write at index 12"),
+        ),
+        (
+            whole,
+            [&idle[..], &write[..write.len() - 5]].concat(),
+            Some("has not closed it"),
+        ),
+        (
+            "changelog_20_100.bin",
+            Vec::new(),
+            Some("no changelog continues from index 10"),
+        ),
+        (
+            "other",
+            Vec::new(),
+            Some("no changelog continues from index 10"),
+        ),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("snapshot_10.bin.zstd");
+        put(&file, &snapshot(10));
+        put(&dir.path().join(name), &content);
+        let result = imported(dir.path(), None).await;
+        match expected {
+            None => assert_eq!(result.unwrap(), 10),
+            Some(part) => assert!(cause(result).to_string().contains(part), "{part}"),
+        }
+        assert_eq!(imported(&file, None).await.unwrap(), 10);
+    }
+}
+
+#[tokio::test]
 async fn import_of_keeper_directory_without_complete_snapshot_fails() {
     for name in ["snapshots/tmp_snapshot_5.bin.zstd", "changelog_1_9.bin"] {
         let dir = tempfile::tempdir().unwrap();
@@ -109,7 +156,15 @@ async fn keeper_snapshot_in_object_store_is_restored_with_higher_epoch() {
     for (name, content) in snapshots().into_iter().chain(newest) {
         bucket.bucket().objects.insert(name.into(), content.into());
     }
-    let (store, to) = (bucket.store(), tempfile::tempdir().unwrap());
+    let folder = read_state(origin(&bucket.store()), RestoreTarget::Newest).await;
+    let refusal = folder.err().unwrap().to_string();
+    assert!(
+        refusal.contains("/snapshot_12.bin.zstd") && refusal.contains("cannot be checked"),
+        "{refusal}"
+    );
+    let object = "snapshot_12.bin.zstd";
+    let store = crate::Store::with_client("memory:///", std::sync::Arc::new(bucket), object.into());
+    let to = tempfile::tempdir().unwrap();
     let earlier = read_state(origin(&store), RestoreTarget::Zxid(zxid)).await;
     assert!(matches!(earlier, Err(BackupError::SingleSnapshot(_))));
     let restored = restore(origin(&store), RestoreTarget::Newest, to.path()).await;

@@ -303,6 +303,7 @@ impl Database {
         });
         let data_len = len_of(c.data.as_deref());
         self.count_created(&c.path, data_len);
+        self.tenant_roots.update(&c.path, true);
         changes.push(Change::Created {
             path: c.path.clone(),
             data_len,
@@ -362,6 +363,7 @@ impl Database {
             self.containers_and_ttls.remove(path.as_bytes());
         }
         self.count_deleted(path, data_len);
+        self.tenant_roots.update(path, false);
         changes.push(Change::Deleted {
             path: path.to_owned(),
             acl: self.acls.list(head.acl_id),

@@ -27,7 +27,7 @@ pub(crate) struct ChildList {
 
 impl ChildList {
     /// Encodes `names`, each of which comes in two pieces.
-    pub(super) fn encode<'a>(names: impl Iterator<Item = [&'a [u8]; 2]> + Clone) -> Self {
+    pub(crate) fn encode<'a>(names: impl Iterator<Item = [&'a [u8]; 2]> + Clone) -> Self {
         let lens = names.clone().map(|[a, b]| a.len() + b.len());
         let (count, bytes) = lens.fold((0, 0), |(count, sum), len| (count + 1, sum + len));
         let mut w = Writer::with_capacity(NAME_PREFIX_BYTES * count + bytes);

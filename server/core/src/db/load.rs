@@ -152,6 +152,7 @@ impl Database {
         }
         self.acls.finish_load();
         self.load_quotas();
+        self.load_tenant_roots();
         self.set_last_applied(zxid);
         Ok(())
     }

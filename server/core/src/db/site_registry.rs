@@ -24,7 +24,7 @@ pub struct StoredRegistry {
 }
 
 /// Whether `path` is the registry or one of its descendants.
-pub(super) fn is_site_registry(path: &str) -> bool {
+pub(crate) fn is_site_registry(path: &str) -> bool {
     let rest = path.strip_prefix(SITE_REGISTRY_PATH);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

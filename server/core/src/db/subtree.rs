@@ -66,6 +66,7 @@ impl Database {
             }
         }
         only.last_applied = self.last_applied;
+        only.load_tenant_roots();
         only
     }
 

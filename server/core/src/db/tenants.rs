@@ -1,15 +1,16 @@
 //! Reads the registry of tenants (`zk_wire::tenant`), and gives the code that provisions tenants a view of the tree.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::Arc;
+
 use bytes::Bytes;
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
-use zk_wire::client::connect::{PASSWORD_LEN, session_password};
 use zk_wire::tenant::{
-    PasswordEntry, REGISTRY_PATH, ROOTS_PATH, RecordedRoot, SESSION_KEY_PATH, SessionKey,
-    USER_PREFIX, login_path, root_record_path,
+    PasswordEntry, REGISTRY_PATH, ROOT_LEN_MAX, ROOTS_PATH, RecordedRoot, USER_PREFIX, login_path,
+    root_of_record, root_record_path,
 };
 use zk_wire::txn::TxnBody;
-use zk_wire::{Acl, SessionId, Stat};
+use zk_wire::{Acl, Stat};
 
 use super::Database;
 use super::node::Node;
@@ -19,15 +20,66 @@ pub(crate) fn is_tenant_registry(path: &str) -> bool {
     zk_wire::path::is_within(path, REGISTRY_PATH)
 }
 
+/// The roots that have a record in the registry, including those of released tenants. No root is below another.
+#[derive(Debug, Clone, Default)]
+pub(super) struct TenantRoots(Arc<BTreeSet<String>>);
+
+impl TenantRoots {
+    /// Updates the set after the znode at `path` was created or deleted.
+    pub(super) fn update(&mut self, path: &str, exists: bool) {
+        if let Some(root) = root_of_record(path) {
+            let roots = Arc::make_mut(&mut self.0);
+            match exists {
+                true => roots.insert(root),
+                false => roots.remove(&root),
+            };
+        }
+    }
+}
+
 impl Database {
-    /// Whether the registry of tenants exists.
+    /// Rebuilds the set of roots after a snapshot was loaded.
+    pub(super) fn load_tenant_roots(&mut self) {
+        let records = self.tree.subtree(ROOTS_PATH);
+        let roots = records.filter_map(|(path, _)| root_of_record(&path));
+        self.tenant_roots = TenantRoots(Arc::new(roots.collect()));
+    }
+
+    /// Whether any root is registered.
     pub(crate) fn has_tenants(&self) -> bool {
-        self.node(REGISTRY_PATH).is_some()
+        !self.tenant_roots.0.is_empty()
+    }
+
+    /// Number of znodes in the registry of tenants, including its top.
+    pub(crate) fn tenant_registry_len(&self) -> u64 {
+        let top = self.node(REGISTRY_PATH);
+        top.map_or(0, |_| 1 + self.descendant_count(REGISTRY_PATH))
     }
 
     /// Whether `path` is the root of a tenant.
-    pub(super) fn is_tenant_root(&self, path: &str) -> bool {
-        !path.contains(':') && self.node(&root_record_path(path)).is_some()
+    pub(crate) fn is_tenant_root(&self, path: &str) -> bool {
+        self.tenant_roots.0.contains(path)
+    }
+
+    /// Returns the tenant's root that is a proper ancestor of `path`.
+    pub(crate) fn tenant_root_above<'a>(&self, path: &'a str) -> Option<&'a str> {
+        if !self.has_tenants() {
+            return None;
+        }
+        let ends = memchr::memchr_iter(b'/', path.as_bytes()).skip(1);
+        let ends = ends.take_while(|end| *end <= ROOT_LEN_MAX);
+        ends.filter_map(|end| path.get(..end))
+            .find(|ancestor| self.is_tenant_root(ancestor))
+    }
+
+    /// Iterates over the tenants' roots that are proper descendants of the znode at `path`.
+    pub(crate) fn tenant_roots_below(&self, path: &str) -> impl Iterator<Item = &str> {
+        let prefix = format!("{}/", path.trim_end_matches('/'));
+        let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
+        let roots = self.tenant_roots.0.range::<str, _>(from);
+        roots
+            .map(String::as_str)
+            .take_while(move |root| root.starts_with(&prefix))
     }
 
     /// Iterates over the records of the tenants' roots and their parents, from the top. They have no password.
@@ -65,7 +117,7 @@ impl Database {
 
     /// Returns the password verifiers with which `user` may log in by `scheme`; `None` if it is no tenant's user name.
     pub(crate) fn tenant_verifiers(&self, scheme: &str, user: &str) -> Option<Vec<String>> {
-        if !user.starts_with(USER_PREFIX) || !self.has_tenants() {
+        if !user.starts_with(USER_PREFIX) || self.node(REGISTRY_PATH).is_none() {
             return None;
         }
         let node = self.node(&login_path(user));
@@ -73,41 +125,6 @@ impl Database {
         let entries = PasswordEntry::parse_all(data.unwrap_or_default());
         let entries = entries.filter(|entry| entry.scheme == scheme);
         Some(entries.map(|entry| entry.verifier.to_owned()).collect())
-    }
-
-    fn session_key(&self) -> Option<SessionKey<'_>> {
-        SessionKey::parse(self.node(SESSION_KEY_PATH)?.data()?)
-    }
-
-    /// Returns the id for a new session that would otherwise get `id`. It selects the kind of the session's password.
-    pub(crate) fn new_session_id(&self, id: SessionId) -> SessionId {
-        self.session_key().map_or(id, |key| key.id_for(id))
-    }
-
-    /// Returns the password with which a client resumes `session`.
-    pub(crate) fn session_password(&self, session: SessionId) -> [u8; PASSWORD_LEN] {
-        let Some(key) = SessionKey::covers(session)
-            .then(|| self.session_key())
-            .flatten()
-        else {
-            return session_password(session);
-        };
-        let mac = Hmac::<Sha256>::new_from_slice(key.secret).expect("HMAC takes any key");
-        let tag = mac
-            .chain_update(session.0.to_be_bytes())
-            .finalize()
-            .into_bytes();
-        *tag.first_chunk()
-            .expect("the tag is longer than a password")
-    }
-
-    /// Whether `password` is that of `session`. The time taken does not depend on where they differ.
-    pub(crate) fn is_session_password(&self, session: SessionId, password: &[u8]) -> bool {
-        let expected = u128::from_be_bytes(self.session_password(session));
-        password
-            .try_into()
-            .map(u128::from_be_bytes)
-            .is_ok_and(|given| given ^ expected == 0)
     }
 
     /// Returns the data, ACL and `Stat` of a znode, regardless of its ACL. An empty ACL is open to everyone.

@@ -357,6 +357,10 @@ impl ElectionMemory {
         self.last_looking.get(&sid) >= Some(&at)
     }
 
+    pub(crate) fn members_on_apache(&self) -> &BTreeSet<Sid> {
+        &self.members_on_apache
+    }
+
     pub(crate) fn members_on_3_4(&self) -> &BTreeSet<Sid> {
         &self.members_on_3_4
     }

@@ -83,7 +83,7 @@ impl Peer {
             local.clients.close(conn, why, out);
             return Ok(());
         }
-        let session = local.db.new_session_id(local.session_ids.next());
+        let session = local.next_session_id(begins_locally);
         local
             .clients
             .connect(conn, client, session, timeout_ms, read_only, out);

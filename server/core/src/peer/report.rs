@@ -31,6 +31,10 @@ impl Peer {
             state: self.state(),
             phase,
             serving: local.serving,
+            protects_sessions: local.db.protects_sessions(),
+            apache_members: (local.election.members_on_apache().iter().copied())
+                .filter(|sid| local.ensemble.is_member(*sid))
+                .collect(),
             read_only: local.clients.is_read_only(),
             has_vote: local.integrity.history_state() == HistoryState::Whole
                 && local.ensemble.is_voter(local.cfg.sid),

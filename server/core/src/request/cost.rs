@@ -9,6 +9,7 @@ use zk_wire::client::{CreateRequest, MultiOp, ReadOp, Request};
 use zk_wire::{Acl, Id, SessionId};
 
 use super::acl::authenticated;
+use super::guard;
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, Node, acl_weight, parent_of};
 
@@ -111,8 +112,11 @@ impl Estimator<'_> {
                 let paths = self.db.ephemeral_path_lens(self.session);
                 CHANGE + capped_sum(paths.map(|len| CHANGE + len as u64), INPUT_BUDGET * 8)
             }
-            Request::Exists { path, .. } | Request::GetAllChildrenNumber { path } => {
-                path.len() as u64 + self.acl_cost(path)
+            Request::Exists { path, .. } => path.len() as u64 + self.acl_cost(path),
+            Request::GetAllChildrenNumber { path } => {
+                let roots = self.db.tenant_roots_below(path);
+                let each = roots.map(|root| CHANGE + self.acl_cost(root));
+                path.len() as u64 + self.acl_cost(path) + capped_sum(each, INPUT_BUDGET)
             }
             Request::GetData { path, .. } => self.data_cost(path),
             Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } => {
@@ -120,7 +124,7 @@ impl Estimator<'_> {
             }
             Request::GetAcl { path } => {
                 let acl = self.db.node(path).and_then(|n| self.db.acl_ref(&n));
-                acl.map_or(0, acl_weight) * LOOKUP + acl_check(acl, self.identities)
+                acl.map_or(0, acl_weight) * LOOKUP + self.acl_cost(path)
             }
             Request::MultiRead(ops) => {
                 let each = ops.iter().map(|op| match op {
@@ -221,14 +225,14 @@ impl Estimator<'_> {
         CHANGE + work + self.txn_bytes(request) + identities_bytes(self.identities)
     }
 
-    /// Returns the cost of the ACL check for `path`. Skips the lookup and returns 0 if no ACL in the tree is long
+    /// Returns the cost of the ACL checks for `path`. Skips the lookup and returns 0 if no ACL in the tree is long
     /// enough to matter.
     pub(crate) fn acl_cost(self, path: &str) -> u64 {
         if self.acl_cost_max() <= CHANGE {
             return 0;
         }
         let acl = self.db.node(path).and_then(|n| self.db.acl_ref(&n));
-        acl_check(acl, self.identities)
+        acl_check(acl, self.identities) + acl_check(guard::root_acl(self.db, path), self.identities)
     }
 
     fn multi_op_cost(self, op: &MultiOp) -> u64 {

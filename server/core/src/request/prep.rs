@@ -13,9 +13,11 @@ use zk_wire::{Acl, Id, SessionId, Sid, Zxid};
 
 mod create;
 mod growth;
+mod guarded;
 mod keeper;
 mod reconfig;
 mod restore;
+mod session_key;
 
 use super::acl;
 use super::cost::{self, EPHEMERALS_LISTED_MAX, Estimator, INPUT_BUDGET, TXN_FRAME_BYTES};
@@ -23,7 +25,7 @@ use super::older_releases::needs_3_5;
 use super::outstanding::{FutureNode, Outstanding, UsageChange};
 use super::quota;
 use crate::capacity::{Growth, Room};
-use crate::config::PeerConfig;
+use crate::config::{PeerConfig, SessionSecret};
 use crate::db::{BUILT_IN, Database, is_valid, parent_of};
 use crate::ensemble::Ensemble;
 use crate::session::SessionCheck;
@@ -69,6 +71,8 @@ pub(crate) enum Write {
     CloseSession,
     /// Deletes an empty container node or an expired TTL node.
     DeleteContainer { path: String },
+    /// Creates the registry of a new ensemble, with a session key that has this secret.
+    CreateSessionKey(SessionSecret),
     /// A request that fails with this error regardless of the tree, such as one that cannot be decoded.
     Refused(ErrorCode),
 }
@@ -130,6 +134,7 @@ pub(crate) fn prepare(
         Write::Refused(code) => Err(*code),
         Write::Client(request) => prep.client_write(request),
         Write::DeleteContainer { path } => prep.delete_container(path),
+        Write::CreateSessionKey(secret) => prep.create_session_key(secret),
     };
     // A reconfiguration may be the way to add larger servers.
     if matches!(write, Write::Client(Request::Reconfig(_))) {
@@ -266,6 +271,7 @@ impl Prep<'_> {
         if BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
         }
+        self.guard_deletion(path)?;
         let parent = self.node(parent_path)?;
         self.require(&parent, perms::DELETE)?;
         let node = self.node(path)?;
@@ -306,6 +312,7 @@ impl Prep<'_> {
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
+        self.guard_change(path)?;
         let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
         self.check_quota(
@@ -350,6 +357,7 @@ impl Prep<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let list = acl::fix_up(acl, self.context.auth, &self.context.cfg.auth)?;
+        self.guard_change(path)?;
         let node = self.node(path)?;
         self.require(&node, perms::ADMIN)?;
         check_version(version, node.stat.aversion)?;
@@ -401,6 +409,7 @@ impl Prep<'_> {
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
+        self.guard_read(path)?;
         let node = self.node(path)?;
         self.require(&node, perms::READ)?;
         check_version(version, node.stat.version)?;

@@ -7,7 +7,7 @@ use zk_wire::client::{ErrorCode, ReadOp, ReadResult, Request, Response};
 use zk_wire::data::perms;
 use zk_wire::{Id, SessionId, Stat, Xid};
 
-use super::{acl, auth, cost};
+use super::{acl, auth, cost, guard};
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{ChildList, Database, Node};
 use crate::reply_frame::ReplyFrame;
@@ -41,6 +41,34 @@ pub(crate) struct ReadContext<'a> {
 impl ReadContext<'_> {
     fn is_permitted(self, acl: Option<&[zk_wire::Acl]>, wanted: i32) -> bool {
         acl::permits(acl, wanted, self.identities, self.settings)
+    }
+
+    /// Returns the znode at `path`, unless its place in the tree hides it from the client. Ignores its own ACL.
+    fn visible<'a>(self, db: &'a Database, path: &str) -> Result<Node<'a>, ErrorCode> {
+        match guard::may_read(
+            path,
+            guard::root_acl(db, path),
+            self.identities,
+            self.settings,
+        ) {
+            true => db.node(path).ok_or(ErrorCode::NoNode),
+            false => Err(ErrorCode::NoAuth),
+        }
+    }
+
+    /// Iterates over the names of the children of `path` that the client sees.
+    fn children(self, db: &Database, path: &str) -> impl Iterator<Item = String> {
+        let hidden = guard::hidden_child(path, self.identities);
+        db.children(path)
+            .filter(move |name| Some(name.as_str()) != hidden)
+    }
+
+    fn child_list(self, db: &Database, path: &str) -> ChildList {
+        if guard::hidden_child(path, self.identities).is_none() {
+            return db.child_list(path);
+        }
+        let names: Vec<String> = self.children(db, path).collect();
+        ChildList::encode(names.iter().map(|name| [name.as_bytes(), &[]]))
     }
 }
 
@@ -108,7 +136,7 @@ pub(crate) fn read<'a>(
         Request::GetChildren { path, watch } | Request::GetChildren2 { path, watch } => {
             let with_stat = matches!(request, Request::GetChildren2 { .. });
             let reply = readable(db, context, path, perms::READ).map(|node| {
-                ReadReply::Children(db.child_list(path), with_stat.then(|| node.stat()))
+                ReadReply::Children(context.child_list(db, path), with_stat.then(|| node.stat()))
             });
             watched(reply, path, *watch, Registry::Child)
         }
@@ -151,7 +179,7 @@ pub(super) fn readable<'a>(
     path: &str,
     wanted: i32,
 ) -> Result<Node<'a>, ErrorCode> {
-    let node = db.node(path).ok_or(ErrorCode::NoNode)?;
+    let node = context.visible(db, path)?;
     if context.is_permitted(db.acl_ref(&node), wanted) {
         Ok(node)
     } else {
@@ -224,7 +252,8 @@ fn multi_read(
             return Err(ErrorCode::MarshallingError);
         }
         let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
-        let node = db.node(path).ok_or(ErrorCode::NoNode)?;
+        work += cost::acl_check(guard::root_acl(db, path), context.identities);
+        let node = context.visible(db, path)?;
         let list = db.acl_ref(&node);
         work += cost::acl_check(list, context.identities);
         if !context.is_permitted(list, perms::READ) {
@@ -246,7 +275,9 @@ fn multi_read(
         match op {
             _ if bytes > max => Err(ErrorCode::MarshallingError),
             ReadOp::GetData { .. } => Ok(ReadResult::Data(node.to_bytes(), node.stat())),
-            ReadOp::GetChildren { .. } => Ok(ReadResult::Children(db.children(path).collect())),
+            ReadOp::GetChildren { .. } => {
+                Ok(ReadResult::Children(context.children(db, path).collect()))
+            }
         }
     };
     let results = ops
@@ -279,7 +310,7 @@ fn all_children_number(
     path: &str,
 ) -> Result<Response, ErrorCode> {
     readable(db, context, path, perms::READ)?;
-    let below = db.descendant_count(path);
+    let below = guard::descendant_count(db, path, context.identities, context.settings);
     // Apache stores the root as both "" and "/", and counts "/" as a descendant of "".
     let total = below + u64::from(path.is_empty());
     Ok(Response::Total(i32::try_from(total).unwrap_or(i32::MAX)))

@@ -10,47 +10,44 @@ use crate::io::ConnId;
 
 /// Registers the watches of a setWatches request. A one-shot watch whose node has changed in the meantime is returned
 /// as an event instead, in the order data, exist, child. If the client may not read that node, the watch is consumed
-/// without an event.
+/// without an event. A watch on a path that `is_hidden` is registered whatever the state of its node.
 pub(crate) fn catch_up(
     table: &mut WatchTable,
     db: &Database,
     conn: ConnId,
     carried: &SetWatchesRequest,
-    mut may_read: impl FnMut(&Node<'_>) -> bool,
+    may_read: impl Fn(&Node<'_>) -> bool,
+    is_hidden: impl Fn(&str) -> bool,
 ) -> Vec<WatcherEvent> {
     let since = carried.relative_zxid.to_wire();
     let mut events = Vec::new();
-    let mut push_event = |kind, path: &str, node: Option<Node<'_>>| {
-        if node.is_none_or(|node| may_read(&node)) {
-            let path = path.to_owned();
-            events.push(WatcherEvent { kind, path });
-        }
-    };
-    let mut watch = |registry, path: &str| table.add(conn, registry, Mode::Standard, path);
-    for path in &carried.data {
-        match db.node(path) {
-            None => push_event(EventKind::NodeDeleted, path, None),
-            Some(node) if node.header.stat.mzxid > since => {
-                push_event(EventKind::NodeDataChanged, path, Some(node))
+    let mut restore =
+        |paths: &[String], registry, missed: &dyn Fn(Option<&Node<'_>>) -> Option<EventKind>| {
+            for path in paths {
+                let node = db.node(path);
+                match missed(node.as_ref()).filter(|_| !is_hidden(path)) {
+                    None => table.add(conn, registry, Mode::Standard, path),
+                    Some(kind) if node.is_none_or(|node| may_read(&node)) => {
+                        let path = path.clone();
+                        events.push(WatcherEvent { kind, path });
+                    }
+                    Some(_) => {}
+                }
             }
-            Some(_) => watch(Registry::Data, path),
-        }
-    }
-    for path in &carried.exist {
-        match db.node(path) {
-            Some(node) => push_event(EventKind::NodeCreated, path, Some(node)),
-            None => watch(Registry::Data, path),
-        }
-    }
-    for path in &carried.child {
-        match db.node(path) {
-            None => push_event(EventKind::NodeDeleted, path, None),
-            Some(node) if node.header.stat.pzxid > since => {
-                push_event(EventKind::NodeChildrenChanged, path, Some(node))
-            }
-            Some(_) => watch(Registry::Child, path),
-        }
-    }
+        };
+    restore(&carried.data, Registry::Data, &|node| {
+        node.map_or(Some(EventKind::NodeDeleted), |node| {
+            (node.header.stat.mzxid > since).then_some(EventKind::NodeDataChanged)
+        })
+    });
+    restore(&carried.exist, Registry::Data, &|node| {
+        node.map(|_| EventKind::NodeCreated)
+    });
+    restore(&carried.child, Registry::Child, &|node| {
+        node.map_or(Some(EventKind::NodeDeleted), |node| {
+            (node.header.stat.pzxid > since).then_some(EventKind::NodeChildrenChanged)
+        })
+    });
     if let Some(persistent) = &carried.persistent {
         for path in &persistent.exact {
             table.add_persistent(conn, Mode::Persistent, path);
@@ -81,7 +78,7 @@ mod tests {
                 child: child.to_vec(),
                 ..SetWatchesRequest::default()
             };
-            let events = catch_up(&mut table, &db, ConnId(1), &carried, |_| true);
+            let events = catch_up(&mut table, &db, ConnId(1), &carried, |_| true, |_| false);
             events.into_iter().map(|e| e.kind).collect::<Vec<_>>()
         };
         assert_eq!(run(&here, &gone, &here), []);
@@ -107,7 +104,10 @@ mod tests {
             }),
             ..SetWatchesRequest::default()
         };
-        assert_eq!(catch_up(&mut table, &db, ConnId(1), &carried, |_| true), []);
+        assert_eq!(
+            catch_up(&mut table, &db, ConnId(1), &carried, |_| true, |_| false),
+            []
+        );
         assert!(table.has(ConnId(1), WatcherType::Persistent, "/a"));
         assert!(table.has(ConnId(1), WatcherType::Recursive, "/b"));
         assert_eq!(table.len(), 3);

@@ -179,6 +179,8 @@ pub(crate) struct Leading {
     comparison: Option<DigestComparison>,
     /// Whether a digest comparison waits until no follower can be ahead of this server.
     is_comparison_due: bool,
+    /// Whether this leader has yet to check if the ensemble is new, and needs a session key.
+    is_session_key_due: bool,
 }
 
 impl Leading {
@@ -235,6 +237,7 @@ impl Leading {
             touch_reports: TouchReports::default(),
             comparison: None,
             is_comparison_due: false,
+            is_session_key_due: true,
         }
     }
 

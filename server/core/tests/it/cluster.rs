@@ -53,6 +53,7 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         transfer: true,
         early_commit: true,
         like_apache: false,
+        session_secret: None,
         hold: zk_core::HoldSettings::default(),
         limits: zk_core::config::ClientLimits::default(),
         reconfig: ReconfigSettings::default(),

@@ -208,6 +208,7 @@ fn plain_config() -> PeerConfig {
         transfer: true,
         early_commit: true,
         like_apache: false,
+        session_secret: None,
         hold: zk_core::HoldSettings::default(),
         // Use a small limit on watches, so that fuzz inputs reach it.
         limits: zk_core::config::ClientLimits {

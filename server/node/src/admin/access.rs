@@ -1,180 +1,122 @@
-//! Authorization on the admin port. [`authorize`] checks each request against the policy of its route in `routes.rs`.
+//! Authorization on the admin port. [`authorize`] checks each request against the [`Access`] of its route in `routes.rs`.
 //!
-//! There are four classes of caller:
-//! - anonymous: sends no login;
-//! - authenticated: sends any digest login, which proves little because any client can make one up;
-//! - root admin: the ACL of `/` grants all permissions to this login by name;
-//! - the superuser.
-//!
-//! Independently of its class, a caller is local if it presents the admin token, or connects from loopback while
-//! loopback is trusted. A local caller could read the data directory anyway, so it needs no login to operate the
-//! server.
-
-use std::net::SocketAddr;
+//! The status of the ensemble is open. Znodes, paths, sessions, lists of clients and all changes need an administrator: a
+//! superuser, the holder of the admin token, or a local process of root or of the server's user.
 
 use axum::http::{HeaderMap, StatusCode, header};
-use quorate_admin::token::{self, is_direct_loopback};
-use quorate_settings::PageLogin;
+use quorate_admin::token;
+use quorate_settings::{BindAddress, PageLogin, Settings};
 use zk_wire::Id;
+use zk_wire::tenant::ANY_HASH;
 
 use super::failure::RequestRejection;
+use super::socket_owner::Connection;
 use super::state::AdminContext;
 
-/// The condition under which a class of caller may use an admin route.
+/// The ways to become an administrator, for the end of a refusal.
+const REMEDY: &str = "this needs an administrator. On the server's machine, use sudo or the admin token (--data-dir, or \
+                      quorate page-link). Elsewhere, log in as a super user";
+
+/// Who may use an admin route, besides administrators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Grant {
-    /// Allowed from any address.
-    Always,
-    /// Allowed only for local callers (trusted loopback or admin token).
-    LocalOnly,
-    /// Allowed unless `quorate.page.login=required`.
-    IfLoginOptional,
-    /// Allowed for local callers, and for remote callers unless `quorate.page.login=required`.
-    IfLoginOptionalOrLocal,
-    /// Always denied.
-    Never,
+pub enum Access {
+    /// Anybody.
+    Anybody,
+    /// Anybody, unless `quorate.page.login=required`. The answer omits what [`Access::Details`] protects.
+    Status,
+    /// Nobody, unless `quorate.page.login=optional`.
+    Details,
+    /// A tenant that the client port would admit, or any login if `quorate.page.login=optional`. ACLs apply to both.
+    Znodes,
+    /// Nobody.
+    Administrator,
 }
 
-impl Grant {
-    /// Whether access is allowed for a local or remote caller under the given `quorate.page.login` setting.
-    #[must_use]
-    pub fn allows(self, is_local: bool, login: PageLogin) -> bool {
-        let open = login == PageLogin::Optional;
-        match self {
-            Self::Always => true,
-            Self::LocalOnly => is_local,
-            Self::IfLoginOptional => open,
-            Self::IfLoginOptionalOrLocal => open || is_local,
-            Self::Never => false,
-        }
-    }
-
-    /// Returns the label of this grant in the access table of docs/reference/access.md.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Always => "yes",
-            Self::LocalOnly => "local",
-            Self::IfLoginOptional => "open",
-            Self::IfLoginOptionalOrLocal => "open or local",
-            Self::Never => "no",
-        }
-    }
-}
-
-/// The access policy of an admin route: one grant per class of caller. The superuser is always allowed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AccessPolicy {
-    /// Grant for callers without a login.
-    pub anonymous: Grant,
-    /// Grant for callers with any digest login.
-    pub authenticated: Grant,
-    /// Grant for logins to which the ACL of `/` gives all permissions by name.
-    pub root_admin: Grant,
-}
-
-impl AccessPolicy {
-    /// Policy for routes that reveal no more than the metrics do.
-    pub(super) const ANYONE: Self = Self::all(Grant::Always);
-
-    /// Policy for routes that reveal clients, sessions, paths or settings. They are open, as in Apache ZooKeeper,
-    /// unless `quorate.page.login=required`.
-    pub(super) const INSPECT: Self = Self {
-        root_admin: Grant::Always,
-        ..Self::all(Grant::IfLoginOptional)
-    };
-
-    /// Policy for routes that reset statistics. Local scripts can still call them when a login is required.
-    pub(super) const RESET_STATS: Self = Self {
-        root_admin: Grant::Always,
-        ..Self::all(Grant::IfLoginOptionalOrLocal)
-    };
-
-    /// Policy for routes that show znodes. A login is required, and the znodes' ACLs decide what it can see.
-    pub(super) const READ_ZNODES: Self = Self {
-        anonymous: Grant::Never,
-        ..Self::INSPECT
-    };
-
-    /// Policy for routes that export or replace the whole tree, bypassing znode ACLs.
-    pub(super) const ROOT_ADMIN: Self = Self {
-        root_admin: Grant::Always,
-        ..Self::all(Grant::Never)
-    };
-
-    /// Policy for administrative routes that change no data or configuration.
-    pub(super) const LOCAL_OR_ROOT_ADMIN: Self = Self {
-        root_admin: Grant::Always,
-        ..Self::all(Grant::LocalOnly)
-    };
-
-    /// Policy for routes that modify the server or the ensemble.
-    pub(super) const LOCAL_OR_SUPER: Self = Self::all(Grant::LocalOnly);
-
-    const fn all(may: Grant) -> Self {
-        Self {
-            anonymous: may,
-            authenticated: may,
-            root_admin: may,
-        }
-    }
-}
-
-/// The authenticated identities of a request, passed as an extension to handlers that check ACLs.
+/// An admitted caller, which the handlers get as an extension of the request.
 #[derive(Debug, Clone)]
-pub(super) struct Identities(pub(super) Vec<Id>);
+pub(super) struct Caller {
+    /// Whether the answer may show paths, sessions and lists of clients.
+    pub(super) sees_details: bool,
+    /// The identities with which the caller reads znodes; `None` for an administrator.
+    pub(super) identities: Option<Vec<Id>>,
+}
 
-/// Checks a request against an access policy. Rejects it with 401 if the login is missing or malformed, and with 403 if
-/// the login lacks the privilege.
+/// Checks a request. Rejects it with 401 if its login is missing or wrong, and with 403 if the login lacks the privilege.
 pub(super) async fn authorize(
     admin: &AdminContext,
-    policy: AccessPolicy,
-    from: SocketAddr,
+    access: Access,
+    connection: &Connection,
     headers: &HeaderMap,
-) -> Result<Identities, RequestRejection> {
-    const SUPER: &str = "Not authorized: log in as the super user";
-    const NAMED: &str = "Not authorized: log in as the super user, or as a user whom the ACL of / grants all \
-                         permissions";
-    let settings = admin.context.settings.admin.as_ref();
-    let trusts_loopback = settings.is_some_and(|settings| settings.trusts_loopback);
-    let is_local = trusts_loopback && is_direct_loopback(from, headers)
-        || token::is_presented(headers, &admin.token);
-    // If loopback is untrusted because the server expects proxied requests, even resetting statistics requires a
-    // credential.
-    let is_open = trusts_loopback || policy != AccessPolicy::RESET_STATS;
-    let login = settings
-        .filter(|_| is_open)
-        .map_or(PageLogin::Required, |settings| settings.page_login);
-    if policy.anonymous.allows(is_local, login) {
-        return Ok(Identities(Vec::new()));
+) -> Result<Caller, RequestRejection> {
+    let other = |sees_details, identities| Caller {
+        sees_details,
+        identities: Some(identities),
+    };
+    if access == Access::Anybody {
+        return Ok(other(false, Vec::new()));
     }
-    let identities = identities(admin, headers).await?;
+    let settings = &admin.context.settings;
+    let port = settings.admin.as_ref();
+    let is_direct = port.is_some_and(|port| port.trusts_loopback) && !token::is_forwarded(headers);
+    let login = identities(admin, headers).await;
     let is_super = |id: &Id| id.scheme.as_deref() == Some("super");
-    if policy.authenticated.allows(is_local, login) || identities.iter().any(is_super) {
-        return Ok(Identities(identities));
-    }
-    if !policy.root_admin.allows(is_local, login) {
-        return Err(RequestRejection::new(StatusCode::FORBIDDEN, SUPER));
-    }
-    let asked = identities.clone();
-    let question = move |peer: &zk_core::Peer| peer.is_root_admin(&asked);
-    match admin
-        .core
-        .queries
-        .inspect(question)
-        .await
-        .ok_or_else(stopping)?
+    if login.as_ref().is_ok_and(|ids| ids.iter().any(is_super))
+        || token::is_presented(headers, &admin.token)
+        || is_direct && connection.is_privileged().await
     {
-        true => Ok(Identities(identities)),
-        false => Err(RequestRejection::new(StatusCode::FORBIDDEN, NAMED)),
+        return Ok(Caller {
+            sees_details: true,
+            identities: None,
+        });
+    }
+    match (access, port.and_then(|port| port.page_login), login) {
+        (Access::Status, None, _) => Ok(other(false, Vec::new())),
+        (Access::Status | Access::Details, Some(PageLogin::Optional), _) => {
+            Ok(other(true, Vec::new()))
+        }
+        (Access::Znodes, Some(PageLogin::Optional), Ok(ids)) => Ok(other(true, ids)),
+        (Access::Znodes, None, Ok(ids))
+            if ids.iter().any(is_tenant)
+                && reaches_client_port(settings, connection, is_direct).await =>
+        {
+            Ok(other(false, ids))
+        }
+        (_, _, Ok(_)) => Err(RequestRejection::new(
+            StatusCode::FORBIDDEN,
+            format!("Not authorized: {REMEDY}"),
+        )),
+        (_, _, Err(rejection)) => Err(rejection),
     }
 }
 
-fn stopping() -> RequestRejection {
-    RequestRejection::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "the server is shutting down",
-    )
+/// Whether `id` is the identity that only a tenant's registered password gives.
+fn is_tenant(id: &Id) -> bool {
+    let hash = id.id.as_deref().and_then(|name| name.split(':').nth(1));
+    hash == Some(ANY_HASH)
+}
+
+/// Whether the caller could also connect to the client port, without TLS. The address of a request that is not direct is unknown.
+async fn reaches_client_port(
+    settings: &Settings,
+    connection: &Connection,
+    is_direct: bool,
+) -> bool {
+    let host = match settings
+        .client
+        .as_ref()
+        .filter(|_| settings.plain_client_port)
+    {
+        None => return false,
+        Some(BindAddress::All(_)) => return true,
+        Some(BindAddress::Host(host)) => (host.host.as_str(), host.port),
+    };
+    let called = connection.local.ip().to_canonical();
+    tokio::net::lookup_host(host)
+        .await
+        .is_ok_and(|mut addresses| {
+            addresses
+                .any(|address| address.ip().is_unspecified() || is_direct && address.ip() == called)
+        })
 }
 
 /// Logs in with the `Authorization` header as the client port would, or rejects the request with 401.
@@ -182,7 +124,7 @@ async fn identities(
     admin: &AdminContext,
     headers: &HeaderMap,
 ) -> Result<Vec<Id>, RequestRejection> {
-    let refused = |why| RequestRejection::new(StatusCode::UNAUTHORIZED, why);
+    let refused = |why| RequestRejection::new(StatusCode::UNAUTHORIZED, format!("{why}: {REMEDY}"));
     let Some(value) = headers.get(header::AUTHORIZATION) else {
         return Err(refused("Auth info is missing for the command"));
     };
@@ -196,33 +138,11 @@ async fn identities(
     let credential = credential.trim().to_owned();
     let log_in = move |peer: &zk_core::Peer| peer.log_in(credential.as_bytes());
     let identities = admin.core.queries.inspect(log_in).await;
+    let stopping = || {
+        RequestRejection::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the server is shutting down",
+        )
+    };
     identities.ok_or_else(stopping)?.ok_or_else(denied)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn proxied_or_remote_request_is_not_direct_loopback() {
-        let mut headers = HeaderMap::new();
-        for (from, here) in [
-            ("127.0.0.1:1", true),
-            ("[::1]:1", true),
-            ("[::ffff:127.0.0.1]:1", true),
-            ("192.0.2.1:1", false),
-            ("127.0.0.6:1", false),
-        ] {
-            assert_eq!(
-                is_direct_loopback(from.parse().unwrap(), &headers),
-                here,
-                "{from}"
-            );
-        }
-        headers.insert("x-forwarded-for", header::HeaderValue::from_static("::1"));
-        assert!(!is_direct_loopback(
-            "127.0.0.1:1".parse().unwrap(),
-            &headers
-        ));
-    }
 }

@@ -15,12 +15,14 @@ mod snapshot;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
 use self::snapshot::{IntervalLimiter, SnapshotLimits};
+use super::access::Caller;
 use super::connections::BODY_LEN_MAX;
 use super::json::Json;
 use crate::net::client_port::{ClientPort, NOT_SERVING};
@@ -73,8 +75,9 @@ pub(super) fn handler(
         name if name.starts_with('{') => get(unknown).post(unknown),
         name => get(
             move |State(shared): State<CommandState>,
+                  Extension(caller): Extension<Caller>,
                   Query(arguments): Query<HashMap<String, String>>| async move {
-                command(&shared, name, alias, &arguments).await
+                command(&shared, &caller, name, alias, &arguments).await
             },
         ),
     };
@@ -122,6 +125,7 @@ pub(super) fn error_response(status: StatusCode, name: &str, error: &str) -> Res
 
 async fn command(
     shared: &CommandState,
+    caller: &Caller,
     name: &'static str,
     alias: &str,
     arguments: &HashMap<String, String>,
@@ -142,7 +146,7 @@ async fn command(
         )
         .await;
     }
-    match execute(port, name, arguments).await {
+    match execute(port, caller, name, arguments).await {
         Some(members) => json_response(StatusCode::OK, members, name, None),
         None => error_response(StatusCode::OK, name, NOT_SERVING),
     }
@@ -151,6 +155,7 @@ async fn command(
 /// Runs a command and returns the fields of its response, or `None` if the core has stopped.
 async fn execute(
     port: &ClientPort,
+    caller: &Caller,
     name: &str,
     arguments: &HashMap<String, String>,
 ) -> Option<ResponseFields> {
@@ -184,7 +189,7 @@ async fn execute(
         }
         "stats" => {
             let mut members = server::stats(port).await;
-            members.extend(connections::brief(&port.clients));
+            members.extend(connections::brief(&port.clients, caller));
             members
         }
         "system_properties" => server::system_properties(context),

@@ -1,19 +1,20 @@
 //! Middleware of the admin port: access checks and auditing for every request, and security headers on every response.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, Request, State};
+use axum::Extension;
+use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use super::access::{self, Identities};
+use super::access::{self, Caller};
 use super::audit;
 use super::cross_site::{self, KnownHosts};
 use super::failure::RequestRejection;
 use super::route::AdminRoute;
+use super::socket_owner::Connection;
 use super::state::AdminContext;
 
 /// The `Content-Security-Policy` header. It allows only the same-origin resources that the web UI needs.
@@ -39,9 +40,9 @@ impl Guard {
 
     async fn admit(
         &self,
-        from: SocketAddr,
+        connection: &Connection,
         request: &Parts,
-    ) -> Result<Identities, RequestRejection> {
+    ) -> Result<Caller, RequestRejection> {
         let Self {
             admin,
             names,
@@ -56,7 +57,7 @@ impl Guard {
         {
             return Err(RequestRejection::new(StatusCode::SERVICE_UNAVAILABLE, why));
         }
-        access::authorize(admin, route.access, from, &request.headers).await
+        access::authorize(admin, route.access, connection, &request.headers).await
     }
 }
 
@@ -64,22 +65,19 @@ impl Guard {
 /// writes the audit record if one is due.
 pub(super) async fn enforce(
     State(guard): State<Guard>,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    Extension(connection): Extension<Arc<Connection>>,
     request: Request,
     next: Next,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let login = audit::login(&parts.headers);
     let admitted = async {
-        let identities = guard.admit(from, &parts).await?;
-        Ok((
-            identities,
-            guard.route.parameters.check(&parts, body).await?,
-        ))
+        let caller = guard.admit(&connection, &parts).await?;
+        Ok((caller, guard.route.parameters.check(&parts, body).await?))
     };
     let response = match admitted.await {
-        Ok((identities, body)) => {
-            parts.extensions.insert(identities);
+        Ok((caller, body)) => {
+            parts.extensions.insert(caller);
             next.run(Request::from_parts(parts, body)).await
         }
         Err(refusal) => guard.route.rejection_response(refusal),
@@ -87,7 +85,7 @@ pub(super) async fn enforce(
     let audit = &guard.admin.context.telemetry.audit;
     audit::record(
         audit,
-        from,
+        connection.remote,
         login,
         guard.route.audit_operation,
         response.status(),

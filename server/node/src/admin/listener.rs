@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::ConnectInfo;
 use axum::http::{Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -25,6 +24,7 @@ use tokio::time::timeout;
 use tower::Service;
 use tracing::debug;
 
+use super::socket_owner::Connection;
 use crate::context::ServerContext;
 use crate::net::connection_limiter::{ConnectionLimiter, ConnectionSlot};
 use body_deadline::DeadlineBody;
@@ -127,8 +127,10 @@ impl HttpPort {
         permit: &Arc<ConnectionSlot>,
     ) -> Result<(), String> {
         stream.set_nodelay(true).map_err(|e| e.to_string())?;
+        let local = stream.local_addr().map_err(|e| e.to_string())?;
+        let ends = Arc::new(Connection::new(address, local));
         let Some(contexts) = &self.https else {
-            return self.serve_http(&self.plain, stream, address, permit).await;
+            return self.serve_http(&self.plain, stream, ends, permit).await;
         };
         let mut first = [0];
         let peeked = timeout(self.idle_timeout, stream.peek(&mut first)).await;
@@ -139,12 +141,12 @@ impl HttpPort {
         let [first] = first;
         if !TlsAcceptor::is_tls(first) {
             self.insecure.inc();
-            return self.serve_http(&self.plain, stream, address, permit).await;
+            return self.serve_http(&self.plain, stream, ends, permit).await;
         }
         match contexts.accept(stream).await {
             Ok(accepted) => {
                 let stream = accepted.stream;
-                self.serve_http(&self.app, stream, address, permit).await
+                self.serve_http(&self.app, stream, ends, permit).await
             }
             Err(refusal) => {
                 let line = format_args!(
@@ -163,12 +165,12 @@ impl HttpPort {
         &self,
         app: &Router,
         stream: S,
-        address: SocketAddr,
+        ends: Arc<Connection>,
         permit: &Arc<ConnectionSlot>,
     ) -> Result<(), String> {
         let service = service_fn(|request: Request<Incoming>| {
             let mut request = request.map(|body| DeadlineBody::new(body, self.idle_timeout));
-            request.extensions_mut().insert(ConnectInfo(address));
+            request.extensions_mut().insert(ends.clone());
             // An axum router is always ready, so `poll_ready` can be skipped.
             app.clone().call(request)
         });

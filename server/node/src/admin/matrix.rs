@@ -1,5 +1,5 @@
-//! Access matrix tests: call every admin route as every class of caller, locally and remotely, and compare the result
-//! with the route's declared policy.
+//! Access matrix tests: call every admin route as every class of caller, and compare the result with the route's declared
+//! policy. No socket exists, so no caller is a local administrator.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::ConnectInfo;
 use axum::http::{Request, StatusCode, header};
 use quorate_observability::telemetry::Telemetry;
 use quorate_process::clock::Clock;
 use quorate_process::shutdown::RestartSignal;
-use quorate_settings::{JvmFlags, PageLogin, Settings};
+use quorate_settings::{JvmFlags, Settings};
 use quorate_tracing_setup::Log;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -27,7 +26,8 @@ use zk_wire::{Acl, Id};
 
 use super::cross_site::HostPolicy;
 use super::routes::ROUTES;
-use super::{AdminContext, AdminRoute, router};
+use super::socket_owner::Connection;
+use super::{Access, AdminContext, AdminRoute, router};
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
 use crate::disk::{self, DiskQueue};
@@ -43,7 +43,7 @@ const LOCAL: &str = "127.0.0.1:1";
 const REMOTE: &str = "192.0.2.7:1";
 
 const SUPER: &str = "super:pw";
-const ROOT_ADMIN: &str = "boss:pw";
+const NAMED_AT_ROOT: &str = "boss:pw";
 const ORDINARY_USER: &str = "alice:pw";
 
 /// An in-process standalone server. Tests call its admin router directly, without a socket, so they can choose the
@@ -153,7 +153,7 @@ impl Server {
             perms: perms::ALL,
             id,
         };
-        let root = vec![all(id(ROOT_ADMIN)), Acl::world(perms::ALL)];
+        let root = vec![all(id(NAMED_AT_ROOT)), Acl::world(perms::ALL)];
         client.set_acl("/", root, -1).await.unwrap();
         let own = vec![all(id(ORDINARY_USER))];
         let mode = CreateMode::Persistent;
@@ -174,7 +174,7 @@ impl Server {
             request = request.header(*name, *value);
         }
         let from: SocketAddr = from.parse().unwrap();
-        let request = request.extension(ConnectInfo(from));
+        let request = request.extension(Arc::new(Connection::new(from, LOCAL.parse().unwrap())));
         let request = request.body(Body::empty()).unwrap();
         self.app.clone().oneshot(request).await.unwrap().status()
     }
@@ -217,28 +217,30 @@ fn was_admitted(status: StatusCode) -> bool {
     ![401, 403, 415, 421].contains(&status.as_u16())
 }
 
-async fn check_access_matrix(login: PageLogin, lines: &str) {
+/// Checks that a caller who is no administrator gets the routes of `open`, and with any login also those of `with_login`.
+async fn check_access_matrix(lines: &str, open: &[Access], with_login: &[Access]) {
     let server = Server::start(lines).await;
     server.set_up_acls().await;
     for route in ROUTES {
         let path = path(route);
-        for (from, here) in [(LOCAL, true), (REMOTE, false)] {
-            let who = route.access;
-            let holds = |may: super::Grant| may.allows(here, login);
+        let is_open = open.contains(&route.access);
+        let admits_login = is_open || with_login.contains(&route.access);
+        for from in [LOCAL, REMOTE] {
             for (header, expected, refusal) in [
-                (None, holds(who.anonymous), 401),
-                (Some("ip"), holds(who.anonymous), 401),
-                (Some("nosuch super:pw"), holds(who.anonymous), 401),
-                (Some("digest made:up"), holds(who.authenticated), 403),
-                (Some("digest super:wrong"), holds(who.authenticated), 403),
-                (Some("digest alice:pw"), holds(who.authenticated), 403),
-                (Some("digest boss:pw"), holds(who.root_admin), 403),
+                (None, is_open, 401),
+                (Some("ip"), is_open, 401),
+                (Some("nosuch super:pw"), is_open, 401),
+                (Some("Bearer 00"), is_open, 401),
+                (Some("digest made:up"), admits_login, 403),
+                (Some("digest super:wrong"), admits_login, 403),
+                (Some("digest alice:pw"), admits_login, 403),
+                (Some("digest boss:pw"), admits_login, 403),
                 (Some("digest super:pw"), true, 0),
             ] {
                 let headers: Vec<_> = header.map(|h| ("authorization", h)).into_iter().collect();
                 let status = server.request(from, route.method, &path, &headers).await;
                 let as_listed = was_admitted(status) == expected && (expected || status == refusal);
-                assert!(as_listed, "{route:?} {login:?} {from} {header:?}: {status}");
+                assert!(as_listed, "{route:?} {from} {header:?}: {status}");
             }
         }
     }
@@ -246,18 +248,24 @@ async fn check_access_matrix(login: PageLogin, lines: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn route_access_matches_declared_grants_with_optional_login() {
-    check_access_matrix(PageLogin::Optional, "").await;
+async fn only_the_status_is_open_by_default() {
+    check_access_matrix("", &[Access::Anybody, Access::Status], &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn route_access_matches_declared_grants_with_required_login() {
-    check_access_matrix(PageLogin::Required, "quorate.page.login=required\n").await;
+async fn optional_login_opens_reads_but_no_snapshot_and_no_change() {
+    let open = [Access::Anybody, Access::Status, Access::Details];
+    check_access_matrix("quorate.page.login=optional\n", &open, &[Access::Znodes]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn required_login_also_closes_the_page() {
+    check_access_matrix("quorate.page.login=required\n", &[Access::Anybody], &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn znode_route_enforces_acls() {
-    let server = Server::start("").await;
+    let server = Server::start("quorate.page.login=optional\n").await;
     server.set_up_acls().await;
     for (login, status) in [
         ("digest made:up", 403),

@@ -13,10 +13,9 @@ mod znodes;
 
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use quorate_settings::PageLogin;
 
 use self::overview::OverviewCache;
 use super::state::AdminContext;
@@ -26,10 +25,6 @@ pub(super) use stream::get as stream;
 pub(super) use znodes::get as znodes;
 
 const PAGE: &str = include_str!("page/page.html");
-
-/// The HTML attribute that tells the UI's script whether to ask for a login first. It is rewritten if a login is
-/// required.
-const LOGIN_MARK: &str = "data-login=\"optional\"";
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -54,7 +49,6 @@ const FILES: [(&str, &str, &str); 9] = [
 #[derive(Debug)]
 pub(super) struct UiState {
     admin: Arc<AdminContext>,
-    login: PageLogin,
     overviews: OverviewCache,
     stream_permits: stream::StreamPermits,
     znode_permits: znodes::ZnodePermits,
@@ -62,9 +56,7 @@ pub(super) struct UiState {
 
 impl UiState {
     pub(super) fn new(admin: Arc<AdminContext>) -> Self {
-        let settings = admin.context.settings.admin.as_ref();
         Self {
-            login: settings.map_or(PageLogin::Required, |settings| settings.page_login),
             admin,
             overviews: OverviewCache::default(),
             stream_permits: stream::permits(),
@@ -80,16 +72,8 @@ pub(super) async fn root() -> Redirect {
 }
 
 /// Serves the HTML document of the web UI.
-pub(super) async fn page(State(shared): State<Arc<UiState>>) -> Response {
-    let kind = [(header::CONTENT_TYPE, "text/html; charset=utf-8")];
-    (kind, page_text(shared.login)).into_response()
-}
-
-fn page_text(login: PageLogin) -> String {
-    match login {
-        PageLogin::Optional => PAGE.to_owned(),
-        PageLogin::Required => PAGE.replacen(LOGIN_MARK, "data-login=\"required\"", 1),
-    }
+pub(super) async fn page() -> Response {
+    ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], PAGE).into_response()
 }
 
 /// Serves a static asset of the web UI by file name.
@@ -103,13 +87,6 @@ pub(super) async fn file(Path(name): Path<String>) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn page_html_marks_whether_login_is_required() {
-        assert_eq!(PAGE.matches(LOGIN_MARK).count(), 1);
-        assert!(page_text(PageLogin::Required).contains("data-login=\"required\""));
-        assert!(page_text(PageLogin::Optional).contains(LOGIN_MARK));
-    }
 
     #[test]
     fn page_assets_have_no_external_urls_or_inline_code() {

@@ -4,15 +4,30 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_observability::published::PublishedStatus;
 use quorate_settings::Mode;
+use zk_core::Status;
 use zk_wire::election::ServerState;
 
 use super::state::AdminContext;
 
 /// Returns the `problems` of the status; `None` if there are none.
 pub(super) fn all(admin: &AdminContext, published: &PublishedStatus) -> Option<Vec<String>> {
-    let found = [no_client_port(admin), unlisted_voters(admin, published)];
+    let found = [
+        no_client_port(admin),
+        unlisted_voters(admin, published),
+        protected_beside_apache(&published.status),
+    ];
     let found: Vec<String> = found.into_iter().flatten().collect();
     Some(found).filter(|found| !found.is_empty())
+}
+
+/// On a leader, reports an Apache member that would expire the protected sessions.
+fn protected_beside_apache(status: &Status) -> Option<String> {
+    let applies = status.protects_sessions && status.state == ServerState::Leading;
+    let sid = status.apache_members.first().filter(|_| applies)?;
+    Some(format!(
+        "server {sid} runs Apache ZooKeeper, which expires the protected sessions that move to it. Run `quorate \
+         protect-sessions off`, and restart the clients"
+    ))
 }
 
 /// Reports that no port accepts clients.

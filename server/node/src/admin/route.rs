@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use axum::routing::MethodRouter;
 
-use super::access::AccessPolicy;
+use super::access::Access;
 use super::cross_site::HostPolicy;
 use super::failure::{RequestRejection, failure};
 use super::parameters::ParameterSource;
@@ -25,8 +25,8 @@ pub struct AdminRoute {
     pub(super) path: &'static str,
     /// Apache's short names for a command. docs/reference/access.md does not list them.
     aliases: &'static [&'static str],
-    /// The classes of caller that may use the route.
-    pub access: AccessPolicy,
+    /// Who may use the route.
+    pub access: Access,
     /// The description of the route in docs/reference/access.md.
     pub description: &'static str,
     /// The operation name in the audit log; `None` if the route is not audited.
@@ -60,7 +60,7 @@ pub(super) struct HandlerState {
 impl AdminRoute {
     pub(super) const fn get(
         path: &'static str,
-        access: AccessPolicy,
+        access: Access,
         description: &'static str,
         handler: fn(&HandlerState) -> MethodRouter,
     ) -> Self {
@@ -80,7 +80,7 @@ impl AdminRoute {
 
     pub(super) const fn post(
         path: &'static str,
-        access: AccessPolicy,
+        access: Access,
         audit_operation: &'static str,
         description: &'static str,
         handler: fn(&HandlerState) -> MethodRouter,
@@ -95,7 +95,7 @@ impl AdminRoute {
     pub(super) const fn command(
         path: &'static str,
         aliases: &'static [&'static str],
-        access: AccessPolicy,
+        access: Access,
         description: &'static str,
     ) -> Self {
         Self {

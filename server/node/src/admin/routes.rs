@@ -6,17 +6,18 @@ use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 use quorate_admin::balance::{LOAD_PATH, SHED_PATH};
 use quorate_admin::commands::{BOOTSTRAP_PATH, MIGRATION_PATH, RECONFIG_PATH, TRANSFER_PATH};
+use quorate_admin::session_protection::PROTECTION_PATH;
 use quorate_admin::site::{NO_PROMOTION_PATH, REGISTRY_PATH, SURVEY_PATH};
 use quorate_admin::status::STATUS_PATH;
 use quorate_admin::tenant::TENANTS_PATH;
 
-use super::access::AccessPolicy;
+use super::access::Access;
 use super::cross_site::HostPolicy;
 use super::parameters::ParameterSource::{Body, Query};
 use super::route::AdminRoute;
 use super::{
-    bootstrap, connections, log_level, migration, page, probes, reconfig, restore, site, status,
-    subtrees, tenants, transfer,
+    bootstrap, connections, log_level, migration, page, probes, reconfig, restore,
+    session_protection, site, status, subtrees, tenants, transfer,
 };
 use crate::site::PEER_PATH;
 
@@ -24,20 +25,18 @@ use crate::site::PEER_PATH;
 const UNKNOWN: &str = "/{command}";
 
 /// The `/metrics` route, which is served on both the admin port and the metrics port.
-pub(super) const METRICS: AdminRoute = AdminRoute::get(
-    "/metrics",
-    AccessPolicy::ANYONE,
-    "metrics for Prometheus",
-    |s| get(probes::metrics).with_state(s.admin.clone()),
-)
-.with_host_policy(HostPolicy::AnyHost)
-.available_while_loading();
+pub(super) const METRICS: AdminRoute =
+    AdminRoute::get("/metrics", Access::Anybody, "metrics for Prometheus", |s| {
+        get(probes::metrics).with_state(s.admin.clone())
+    })
+    .with_host_policy(HostPolicy::AnyHost)
+    .available_while_loading();
 
 /// All routes of the admin port. Apache's commands come last, sorted by name.
 pub static ROUTES: &[AdminRoute] = &[
     AdminRoute::get(
         "/livez",
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "liveness: whether the server responds",
         |s| get(probes::livez).with_state(s.admin.clone()),
     )
@@ -45,29 +44,26 @@ pub static ROUTES: &[AdminRoute] = &[
     .available_while_loading(),
     AdminRoute::get(
         "/readyz",
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "readiness: whether the server takes clients",
         |s| get(probes::readyz).with_state(s.admin.clone()),
     )
     .with_host_policy(HostPolicy::AnyHost)
     .available_while_loading(),
     METRICS,
-    AdminRoute::get(
-        STATUS_PATH,
-        AccessPolicy::ANYONE,
-        "role, zxids, members",
-        |s| get(status::status).with_state(s.admin.clone()),
-    )
+    AdminRoute::get(STATUS_PATH, Access::Anybody, "role, zxids, members", |s| {
+        get(status::status).with_state(s.admin.clone())
+    })
     .available_while_loading(),
     AdminRoute::get(
         "/v1/log/level",
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "shows the log levels",
         |s| get(log_level::get).with_state(s.admin.context.clone()),
     ),
     AdminRoute::post(
         "/v1/log/level",
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "setLogLevel",
         "changes the log levels for a limited time",
         |s| post(log_level::post).with_state(s.admin.context.clone()),
@@ -75,7 +71,7 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Query),
     AdminRoute::post(
         TRANSFER_PATH,
-        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        Access::Administrator,
         "transferLead",
         "transfers the leadership",
         |s| post(transfer::post).with_state(s.admin.core.clone()),
@@ -83,7 +79,7 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Query),
     AdminRoute::post(
         BOOTSTRAP_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
         |s| post(bootstrap::post).with_state(s.admin.clone()),
@@ -91,7 +87,7 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Query),
     AdminRoute::post(
         MIGRATION_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "moveVote",
         "moves a vote between an old server and this one, in a migration",
         |s| post(migration::post).with_state(s.admin.clone()),
@@ -99,7 +95,7 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Query),
     AdminRoute::post(
         RECONFIG_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "changeMembers",
         "changes the members",
         |s| {
@@ -111,20 +107,20 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Body),
     AdminRoute::post(
         "/v1/restore",
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "restoreSubtree",
         "restores the subtree that a local process has put into the data directory",
         |s| post(restore::post).with_state(s.restorer.clone()),
     ),
     AdminRoute::get(
         LOAD_PATH,
-        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        Access::Administrator,
         "counts the client connections, and those that can move",
         |s| get(connections::get).with_state(s.admin.core.clone()),
     ),
     AdminRoute::post(
         SHED_PATH,
-        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        Access::Administrator,
         "shedConnections",
         "closes a number of client connections",
         |s| {
@@ -136,13 +132,13 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Body),
     AdminRoute::get(
         TENANTS_PATH,
-        AccessPolicy::ANYONE,
+        Access::Details,
         "the registry of tenants, without passwords",
         |s| get(tenants::get).with_state(s.admin.clone()),
     ),
     AdminRoute::post(
         TENANTS_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "setTenant",
         "provisions, measures or releases a tenant",
         |s| {
@@ -152,9 +148,17 @@ pub static ROUTES: &[AdminRoute] = &[
         },
     )
     .with_parameters_in(Body),
+    AdminRoute::post(
+        PROTECTION_PATH,
+        Access::Administrator,
+        "protectSessions",
+        "turns the protection of new sessions on or off",
+        |s| post(session_protection::post).with_state(s.admin.clone()),
+    )
+    .with_parameters_in(Query),
     AdminRoute::get(
         SURVEY_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "queries the servers of all sites",
         |s| site::limited(post(site::survey), &s.admin),
     )
@@ -162,7 +166,7 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_post_method(),
     AdminRoute::post(
         REGISTRY_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "setSiteRegistry",
         "replaces the registry of sites",
         |s| site::limited(post(site::registry), &s.admin),
@@ -170,144 +174,144 @@ pub static ROUTES: &[AdminRoute] = &[
     .with_parameters_in(Body),
     AdminRoute::post(
         NO_PROMOTION_PATH,
-        AccessPolicy::LOCAL_OR_SUPER,
+        Access::Administrator,
         "confirmNoPromotion",
         "lets a server continue that waits for a silent site",
         |s| post(site::no_promotion).with_state(s.admin.clone()),
     ),
     AdminRoute::get(
         PEER_PATH,
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "answers a server of another site, if the request is signed with the sites' secret",
         |s| site::limited(post(site::peer), &s.admin),
     )
     .with_parameters_in(Body)
     .with_post_method()
     .available_while_loading(),
-    AdminRoute::get("/", AccessPolicy::ANYONE, "redirects to the page", |_| {
+    AdminRoute::get("/", Access::Anybody, "redirects to the page", |_| {
         get(page::root)
     })
     .with_host_policy(HostPolicy::Linkable),
-    AdminRoute::get("/ui", AccessPolicy::ANYONE, "the page, without data", |s| {
-        get(page::page).with_state(s.page.clone())
+    AdminRoute::get("/ui", Access::Anybody, "the page, without data", |_| {
+        get(page::page)
     })
     .with_host_policy(HostPolicy::Linkable),
     AdminRoute::get(
         "/ui/{file}",
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "its scripts and styles",
         |_| get(page::file),
     ),
     AdminRoute::get(
         "/v1/overview",
-        AccessPolicy::INSPECT,
-        "the data that the page shows",
+        Access::Status,
+        "the data that the page shows, and for an administrator the busiest connections",
         |s| get(page::overview).with_state(s.page.clone()),
     ),
     AdminRoute::get(
         "/v1/overview/stream",
-        AccessPolicy::INSPECT,
+        Access::Status,
         "the same data, sent every second",
         |s| get(page::stream).with_state(s.page.clone()),
     ),
     AdminRoute::get(
         "/v1/znodes",
-        AccessPolicy::READ_ZNODES,
-        "a znode, as far as its ACL lets the user read it",
+        Access::Znodes,
+        "a znode. [A tenant](#znodes) may use it too",
         |s| get(page::znodes).with_state(s.page.clone()),
     ),
     AdminRoute::get(
         "/v1/subtrees",
-        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        Access::Administrator,
         "paths and sizes of the largest subtrees, regardless of ACLs",
         |s| get(subtrees::get).with_state(s.admin.clone()),
     ),
-    AdminRoute::command("", &["/"], AccessPolicy::ANYONE, "names of the commands"),
+    AdminRoute::command("", &["/"], Access::Anybody, "names of the commands"),
     AdminRoute::command(
         UNKNOWN,
         &[],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "answers that the command does not exist",
     ),
     AdminRoute::command(
         "/configuration",
         &["/conf", "/config"],
-        AccessPolicy::INSPECT,
+        Access::Status,
         "ports, directories, limits",
     ),
     AdminRoute::command(
         "/connection_stat_reset",
         &["/crst"],
-        AccessPolicy::RESET_STATS,
+        Access::Administrator,
         "resets the statistics of the connections",
     ),
     AdminRoute::command(
         "/connections",
         &["/cons"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "every client connection",
     ),
     AdminRoute::command(
         "/dirs",
         &[],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "size of the two data directories",
     ),
     AdminRoute::command(
         "/dump",
         &[],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "sessions and their ephemeral znodes",
     ),
     AdminRoute::command(
         "/environment",
         &["/env", "/envi"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "environment of the server process",
     ),
     AdminRoute::command(
         "/get_trace_mask",
         &["/gtmk"],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "the trace mask, which has no effect",
     ),
-    AdminRoute::command("/hash", &[], AccessPolicy::ANYONE, "digests of the tree"),
+    AdminRoute::command("/hash", &[], Access::Anybody, "digests of the tree"),
     AdminRoute::command(
         "/initial_configuration",
         &["/icfg"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "`zoo.cfg` of a standalone server, secrets hidden",
     ),
     AdminRoute::command(
         "/is_read_only",
         &["/isro"],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "whether the server is in read-only mode",
     ),
     AdminRoute::command(
         "/last_snapshot",
         &["/lsnp"],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "zxid and time of the last snapshot",
     ),
-    AdminRoute::command("/leader", &["/lead"], AccessPolicy::ANYONE, "who leads"),
-    AdminRoute::command("/monitor", &["/mntr"], AccessPolicy::ANYONE, "all metrics"),
+    AdminRoute::command("/leader", &["/lead"], Access::Anybody, "who leads"),
+    AdminRoute::command("/monitor", &["/mntr"], Access::Anybody, "all metrics"),
     AdminRoute::command(
         "/observer_connection_stat_reset",
         &["/orst"],
-        AccessPolicy::RESET_STATS,
+        Access::Administrator,
         "nothing",
     ),
     AdminRoute::command(
         "/observers",
         &["/obsr"],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "the observers that follow the leader directly",
     ),
     AdminRoute::command(
         "/restore",
         &["/rest"],
-        AccessPolicy::ROOT_ADMIN,
+        Access::Administrator,
         "replaces the whole tree",
     )
     .with_post_method()
@@ -315,25 +319,25 @@ pub static ROUTES: &[AdminRoute] = &[
     AdminRoute::command(
         "/ruok",
         &[],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "answers that the server serves clients",
     ),
     AdminRoute::command(
         "/server_stats",
         &["/srvr"],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "counts, latencies, sizes",
     ),
     AdminRoute::command(
         "/set_trace_mask",
         &["/stmk"],
-        AccessPolicy::RESET_STATS,
+        Access::Administrator,
         "sets the trace mask, which has no effect",
     ),
     AdminRoute::command(
         "/shed_connections",
         &["/shed"],
-        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        Access::Administrator,
         "closes a percentage of the client connections",
     )
     .with_post_method()
@@ -341,56 +345,56 @@ pub static ROUTES: &[AdminRoute] = &[
     AdminRoute::command(
         "/snapshot",
         &["/snap"],
-        AccessPolicy::ROOT_ADMIN,
+        Access::Administrator,
         "a snapshot of the whole tree",
     )
     .audited_as("snapshot"),
     AdminRoute::command(
         "/stat_reset",
         &["/srst"],
-        AccessPolicy::RESET_STATS,
+        Access::Administrator,
         "resets the statistics of the server",
     ),
     AdminRoute::command(
         "/stats",
         &["/stat"],
-        AccessPolicy::INSPECT,
-        "counts, and every connection",
+        Access::Status,
+        "counts, and for an administrator every connection",
     ),
     AdminRoute::command(
         "/system_properties",
         &["/sysp"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "settings as properties, secrets hidden",
     ),
     AdminRoute::command(
         "/voting_view",
         &[],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "the voters and their addresses",
     ),
     AdminRoute::command(
         "/watch_summary",
         &["/wchs"],
-        AccessPolicy::INSPECT,
+        Access::Status,
         "number of watches, connections and paths",
     ),
     AdminRoute::command(
         "/watches",
         &["/wchc"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "watched paths by session",
     ),
     AdminRoute::command(
         "/watches_by_path",
         &["/wchp"],
-        AccessPolicy::INSPECT,
+        Access::Details,
         "sessions by watched path",
     ),
     AdminRoute::command(
         "/zabstate",
         &[],
-        AccessPolicy::ANYONE,
+        Access::Anybody,
         "state of the election and synchronization, and zxid",
     ),
 ];
@@ -404,9 +408,7 @@ pub(super) fn commands() -> impl Iterator<Item = &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::Grant;
     use crate::net::client_port::{FOUR_LETTER_WORDS, FourLetterWordInfo};
-    use quorate_settings::PageLogin;
 
     /// Returns the body rows of the table in docs/reference/access.md whose header row starts with `head`.
     fn documented(head: &str) -> Vec<&'static str> {
@@ -418,15 +420,18 @@ mod tests {
     #[test]
     fn security_docs_match_route_and_four_letter_word_tables() {
         let row = |route: &AdminRoute| {
-            let (path, who) = (route.path(), route.access);
-            let [nobody, somebody, named] =
-                [who.anonymous, who.authenticated, who.root_admin].map(Grant::name);
-            let (method, what) = (route.method, route.description);
-            format!("| `{method} {path}` | {nobody} | {somebody} | {named} | yes | {what} |")
+            let who = match route.access {
+                Access::Anybody => "anybody",
+                Access::Status => "anybody ¹",
+                Access::Details | Access::Znodes => "administrator ²",
+                Access::Administrator => "administrator",
+            };
+            let (method, path, what) = (route.method, route.path(), route.description);
+            format!("| `{method} {path}` | {who} | {what} |")
         };
         let listed: Vec<String> = ROUTES.iter().map(row).collect();
         assert_eq!(
-            documented("| route | no login"),
+            documented("| route | caller"),
             listed,
             "{}",
             listed.join("\n")
@@ -444,22 +449,12 @@ mod tests {
     }
 
     #[test]
-    fn mutating_routes_are_audited_and_denied_to_remote_non_admins() {
+    fn mutating_routes_are_audited_and_need_an_administrator() {
         // A survey changes nothing, and the route for other sites checks a signature instead of a login.
         let is_exempt = |route: &AdminRoute| [SURVEY_PATH, PEER_PATH].contains(&route.path);
         let posts = ROUTES.iter().filter(|route| route.method == "POST");
         for route in posts.filter(|route| !is_exempt(route)) {
-            assert!(
-                !route.access.anonymous.allows(false, PageLogin::Optional),
-                "{route:?}"
-            );
-            assert!(
-                !route
-                    .access
-                    .authenticated
-                    .allows(false, PageLogin::Optional),
-                "{route:?}"
-            );
+            assert_eq!(route.access, Access::Administrator, "{route:?}");
             assert!(route.audit_operation.is_some(), "{route:?}");
         }
         assert!(commands().is_sorted());

@@ -121,6 +121,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         leader_changes: (!s.standalone).then(|| admin.context.history.leader_changes()),
         peer_failures: peer_failures(admin),
         duplicate_ids: admin.peer_failures.duplicate_ids(),
+        protects_sessions: Some(s.protects_sessions),
         problems: problems::all(admin, &published),
         uptime_ms: admin.context.clock.elapsed_ms(),
     }

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use quorate_admin::tenant::{
     self, AuthSupport, Refusal, RootClaim, TenantReply, TenantRequest, Tree,
 };
-use quorate_process::nonce;
 use quorate_settings::{ClientAuth, Mode, RuntimeSettings, Settings};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
@@ -30,7 +29,7 @@ pub(super) const BODY_LEN_MAX: usize = 64 * 1024;
 /// Time after which no further write of a plan is sent, and timeout of each step. The caller repeats the request.
 const WRITE_TIME: Duration = Duration::from_secs(5);
 
-struct TreeClone(Database);
+pub(super) struct TreeClone(pub(super) Database);
 
 impl Tree for TreeClone {
     fn znode(&self, path: &str) -> Option<(Bytes, &[Acl], Stat)> {
@@ -46,7 +45,7 @@ fn unavailable(why: &str) -> Response {
     failure(StatusCode::SERVICE_UNAVAILABLE, why)
 }
 
-const NOT_SERVING: &str = "this server is not in sync with a leader";
+pub(super) const NOT_SERVING: &str = "this server is not in sync with a leader";
 
 pub(super) async fn get(
     State(admin): State<Arc<AdminContext>>,
@@ -106,6 +105,7 @@ async fn on_clone<T: Send + 'static>(
     let auth = auth_support(
         &admin.context.settings,
         &admin.context.active_settings().settings,
+        !admin.core.published().status.apache_members.is_empty(),
     );
     let request = Arc::clone(request);
     // The task owns the permit, because it outlives a cancelled request.
@@ -115,7 +115,11 @@ async fn on_clone<T: Send + 'static>(
         .map_err(|error| error.to_string())
 }
 
-fn auth_support(settings: &Settings, runtime: &RuntimeSettings) -> AuthSupport {
+fn auth_support(
+    settings: &Settings,
+    runtime: &RuntimeSettings,
+    has_apache_members: bool,
+) -> AuthSupport {
     let needs_certificates = (settings.peer_tls.as_ref())
         .is_some_and(|peers| !peers.accepts_plaintext && peers.tls.client_auth == ClientAuth::Need);
     AuthSupport {
@@ -127,11 +131,12 @@ fn auth_support(settings: &Settings, runtime: &RuntimeSettings) -> AuthSupport {
         authenticates_peers: needs_certificates
             || matches!(settings.mode, Mode::Standalone)
             || (runtime.peer_auth.as_ref()).is_some_and(|sasl| sasl.required),
-        random: nonce::fresh().into(),
+        has_apache_members,
     }
 }
 
-async fn send(admin: &AdminContext, writes: &[Request]) -> Result<(), CallError> {
+/// Sends `writes` in order, as a superuser. Stops at the first failure, and omits the rest after `WRITE_TIME`.
+pub(super) async fn send(admin: &AdminContext, writes: &[Request]) -> Result<(), CallError> {
     let connected = timeout(WRITE_TIME, Superuser::connect(&admin.port)).await;
     let mut session = connected.unwrap_or(Err(CallError::Timeout))?;
     let deadline = Instant::now() + WRITE_TIME;
@@ -143,7 +148,7 @@ async fn send(admin: &AdminContext, writes: &[Request]) -> Result<(), CallError>
             break;
         }
     }
-    tokio::spawn(session.close());
+    session.close().await;
     result
 }
 

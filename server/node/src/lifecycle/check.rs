@@ -3,6 +3,7 @@
 //! It changes no file and opens no port, so the ZooKeeper server that Quorate is to replace may be running. It then also
 //! compares that server with what Quorate would be.
 
+mod access;
 mod limits;
 mod running;
 mod unlisted;
@@ -88,6 +89,9 @@ impl Report {
         }
         let settings = Settings::load(config, pod, &flags)?;
         self.ignored.clone_from(&settings.warnings);
+        if let Err(error) = quorate_drop_in::check_variables(&settings) {
+            self.block(error);
+        }
         self.note_defaults(&settings);
         self.check_key_stores(&settings);
         self.check_unlisted_servers(&settings);
@@ -96,6 +100,7 @@ impl Report {
         let served = port.as_ref().and_then(ClientPort::last_zxid);
         if let Some(data) = self.check_data(&settings, served) {
             self.check_limits(&settings, data.database(), port.as_ref());
+            self.note_access(&settings, data.database());
         }
         if served.is_none() {
             self.unchecked.push(

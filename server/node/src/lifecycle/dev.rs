@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::thread::JoinHandle;
 
-use quorate_admin::four_letter;
+use quorate_admin::{four_letter, token};
 use quorate_process::shutdown;
+use quorate_subcommands::page_link;
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tracing::debug;
@@ -25,6 +26,9 @@ const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200)
 
 /// The prefix of the keys that tell each member the admin ports of the others.
 const ADMIN_PORT_KEY: &str = "quorate.site.adminPort.";
+
+/// The four-letter words that show no path or session, and change nothing.
+const WORDS: &str = "conf,dirs,envi,isro,mntr,ruok,srvr,stat,wchs";
 
 /// An error that prevents the development ensemble from starting, or stops it.
 #[derive(Debug, Error)]
@@ -82,7 +86,10 @@ pub fn run(servers: u16, dir: &Path, port: u16, all_interfaces: bool) -> Result<
     runtime.block_on(async {
         let announce = async {
             wait_until_serving(&ports).await;
-            print!("{}", ready_text(&ports));
+            match ready_text(&ports, &configs) {
+                Ok(text) => print!("{text}"),
+                Err(error) => return Err(error),
+            }
             std::future::pending().await
         };
         tokio::select! {
@@ -126,14 +133,14 @@ async fn wait_until_serving(ports: &[ServerPorts]) {
 }
 
 /// The text that ends the start-up: the pages, the connect string and a command to try.
-fn ready_text(ports: &[ServerPorts]) -> String {
-    let page = |(n, server): (u16, &ServerPorts)| {
-        format!(
-            "The page of server {n} is http://127.0.0.1:{}/ui\n",
-            server.admin
-        )
-    };
-    let pages: String = (1..).zip(ports).map(page).collect();
+fn ready_text(ports: &[ServerPorts], configs: &[PathBuf]) -> Result<String, DevError> {
+    let mut pages = String::new();
+    for ((n, server), config) in (1..).zip(ports).zip(configs) {
+        // The token admits a browser outside this container, and one on a system that does not show a socket's owner.
+        let token = token::read(&config.with_file_name("data")).map_err(io("the admin token"))?;
+        let link = page_link::link(&format!("http://127.0.0.1:{}", server.admin), &token);
+        pages += &format!("The page of server {n} is {link}\n");
+    }
     let addresses = ports
         .iter()
         .map(|server| format!("127.0.0.1:{}", server.client));
@@ -142,10 +149,10 @@ fn ready_text(ports: &[ServerPorts]) -> String {
     let program = std::env::args_os().next().unwrap_or_default();
     let program = program.to_string_lossy();
     let program = shlex::try_quote(&program).unwrap_or("quorate".into());
-    format!(
+    Ok(format!(
         "{pages}Quorate is ready. Clients connect to {addresses}; press Ctrl-C to stop.\n\
          Try this in another terminal: {program} cli -server {addresses} ls /\n"
-    )
+    ))
 }
 
 /// The running server processes. Dropping this value terminates them and waits until they have exited.
@@ -288,7 +295,7 @@ fn write_configs(
         let text = format!(
             "# Overwritten by each `quorate dev`.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
              dataDir={}\nclientPort={client}\nadmin.serverPort={admin}\n{addresses}\
-             4lw.commands.whitelist=*\n{members}",
+             4lw.commands.whitelist={WORDS}\n{members}",
             data.display()
         );
         let config = home.join("zoo.cfg");

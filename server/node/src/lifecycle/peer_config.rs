@@ -2,8 +2,9 @@
 
 use quorate_process::clock::Clock;
 use quorate_process::memory::{MemoryBudgets, history_limits};
+use quorate_process::nonce;
 use quorate_settings::{Limits, Mode, Settings, Zones};
-use zk_core::config::ClientLimits;
+use zk_core::config::{ClientLimits, SessionSecret};
 use zk_core::{KeeperSettings, Peer, PeerConfig, RecoveryBuilder, Status};
 use zk_storage::TXN_LEN_MAX;
 use zk_wire::{EnsembleId, Epoch, Sid};
@@ -72,6 +73,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         snap_bytes: s.snap_bytes,
         history: history_limits(s),
         seed: clock.seed(),
+        session_secret: Some(SessionSecret(nonce::fresh())),
         auth: s.auth.clone(),
         session_modes: s.sessions.kinds,
         node_settings: s.node_settings,

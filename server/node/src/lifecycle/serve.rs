@@ -82,6 +82,7 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
     let mut reported = false;
     let outcome = loop {
         let settings = Settings::load(config, pod, &JvmFlags::load(config)?)?;
+        quorate_drop_in::check_variables(&settings)?;
         if !reported {
             for warning in &settings.warnings {
                 warn!("{}: {warning}", config.display());

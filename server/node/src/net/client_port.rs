@@ -28,6 +28,7 @@ pub use four_letter::{FOUR_LETTER_WORDS, FourLetterWordInfo};
 pub(crate) use four_letter::{
     NOT_SERVING, by_path, conf_port, directory_sizes, environment, version,
 };
+pub(crate) use in_process::superuser_identities;
 pub use in_process::{InProcessError, change_members};
 pub(crate) use limits::{flow_limits, keeper_request_len_max};
 pub use listener::run;

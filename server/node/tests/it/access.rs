@@ -6,23 +6,19 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_server::admin::{AdminRoute, ROUTES};
-use quorate_settings::PageLogin;
+use quorate_server::admin::{Access, AdminRoute, ROUTES};
 use quorate_testkit::peers::Connection;
 use quorate_testkit::peers::connection::{self, Stream};
 use quorate_testkit::pki::{Authority, client_config};
 use rustls::ClientConfig;
-use zk_wire::client::Request;
-use zk_wire::data::perms;
-use zk_wire::{Acl, Id};
 
 use crate::process::{Server, TIMEOUT, ask, metric, page, standalone, wait_for, word};
 
 /// The `zoo.cfg` line that makes `super:pw` the superuser.
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
-/// The digest identity of `boss:pw`.
-const BOSS_ID: &str = "boss:Dj81ZYb3gmLJ6Y2x1IJVM0cwkhQ=";
+/// A header that makes the server disregard the owner of the socket.
+const FORWARDED: &str = "X-Forwarded-For: 192.0.2.1\r\n";
 
 /// Writes a certificate and its CA. Returns the `zoo.cfg` lines for HTTPS, and a client config that trusts the CA.
 fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
@@ -72,43 +68,21 @@ fn status(transport: &AdminTransport, route: &AdminRoute, lines: &str) -> u16 {
 }
 
 #[test]
-fn every_route_enforces_its_declared_grants_for_each_caller() {
-    for (login, line) in [
-        (PageLogin::Optional, ""),
-        (PageLogin::Required, "quorate.page.login=required\n"),
-    ] {
+fn servers_own_user_is_an_administrator_unless_the_request_is_forwarded_or_loopback_is_untrusted() {
+    for trusts_loopback in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (keys, trusted) = with_https(dir.path());
-        let lines = format!("{SUPER}{line}{keys}admin.rateLimiterIntervalInMS=0\n");
+        let lines = format!(
+            "{SUPER}{keys}admin.rateLimiterIntervalInMS=0\nquorate.admin.trustLoopback={trusts_loopback}\n"
+        );
         let server = Server::alone(dir.path(), &lines);
-        let boss = Acl {
-            perms: perms::ALL,
-            id: Id::new("digest", BOSS_ID),
-        };
-        let mut client = Connection::connect(&server.client, None).unwrap();
-        let named = Request::SetAcl {
-            path: "/".into(),
-            acl: Some(vec![boss, Acl::world(perms::ALL)]),
-            version: -1,
-        };
-        assert_eq!(client.call(&named).unwrap().error, 0);
         for transport in transports(&server, &trusted) {
             for route in ROUTES {
-                let grants = route.access;
+                let is_open = [Access::Anybody, Access::Status].contains(&route.access);
                 for (lines, is_allowed) in [
-                    ("", grants.anonymous.allows(true, login)),
-                    (
-                        "Authorization: ip\r\n",
-                        grants.anonymous.allows(true, login),
-                    ),
-                    (
-                        "Authorization: digest made:up\r\n",
-                        grants.authenticated.allows(true, login),
-                    ),
-                    (
-                        "Authorization: digest boss:pw\r\n",
-                        grants.root_admin.allows(true, login),
-                    ),
+                    ("", is_open || trusts_loopback),
+                    (FORWARDED, is_open),
+                    ("Forwarded: for=192.0.2.1\r\n", is_open),
                     ("Authorization: digest super:pw\r\n", true),
                     (
                         "Authorization: digest super:pw\r\nOrigin: http://evil.example\r\n",
@@ -119,7 +93,7 @@ fn every_route_enforces_its_declared_grants_for_each_caller() {
                     let is_admitted = ![401, 403, 415, 421].contains(&status);
                     assert_eq!(
                         is_admitted, is_allowed,
-                        "{} {route:?} {login:?} {lines}: {status}",
+                        "{} {route:?} {trusts_loopback} {lines}: {status}",
                         transport.0
                     );
                 }
@@ -138,7 +112,7 @@ fn snapshot_download_is_denied_to_unknown_digest_user_and_allowed_to_superuser()
         ("ip", 401),
         ("digest super:pw", 200),
     ] {
-        let login_line = format!("Authorization: {login}");
+        let login_line = format!("{FORWARDED}Authorization: {login}");
         let answer = ask_lossy(&server, "GET", "/commands/snapshot", &login_line);
         assert!(
             answer.starts_with(&format!("HTTP/1.1 {status} ")),
@@ -338,11 +312,6 @@ fn operator_managed_server_requires_token_for_mutating_loopback_requests() {
             "{}",
             route.path()
         );
-        assert_eq!(
-            is_refused(route, &token),
-            route.path() == "/commands/restore",
-            "{}",
-            route.path()
-        );
+        assert!(!is_refused(route, &token), "{}", route.path());
     }
 }

@@ -44,7 +44,11 @@ fn a_server_continues_the_sequence_numbers_of_an_imported_keeper_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let keeper = dir.path().join("coordination");
     write_snapshot(&keeper.join("snapshots"));
-    let (is_done, text) = restore(keeper.to_str().unwrap(), &dir.path().join("data"), &[]);
+    let to = dir.path().join("data");
+    let (is_done, text) = restore(keeper.to_str().unwrap(), &to, &[]);
+    assert!(!is_done && text.contains("cannot be checked"), "{text}");
+    let file = keeper.join("snapshots").join(SNAPSHOT);
+    let (is_done, text) = restore(file.to_str().unwrap(), &to, &[]);
     assert!(is_done, "{text}");
     let counts = "left out 1 sessions, 1 ephemeral nodes and 1 system nodes";
     assert!(text.contains(counts), "{text}");
@@ -75,10 +79,10 @@ fn a_keeper_snapshot_is_imported_from_a_file_or_a_url_and_for_a_bootstrap() {
     let dir = tempfile::tempdir().unwrap();
     let keeper = dir.path().join("snapshots");
     write_snapshot(&keeper);
+    std::fs::write(keeper.join("changelog_1_100000.bin"), log_record(51, None)).unwrap();
     let keeper = keeper.display();
-    let cases: [(String, &[&str]); 4] = [
+    let cases: [(String, &[&str]); 3] = [
         (format!("{keeper}/{SNAPSHOT}"), &[]),
-        (format!("file://{keeper}"), &[]),
         (format!("file://{keeper}/{SNAPSHOT}"), &[]),
         (keeper.to_string(), &["--bootstrap"]),
     ];

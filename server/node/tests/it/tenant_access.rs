@@ -1,17 +1,15 @@
 //! Crosses each kind of caller with each port and route of a server that has tenants.
 
-use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use quorate_admin::tenant::Provision;
-use quorate_server::admin::ROUTES;
+use quorate_server::admin::{Access, ROUTES};
 use quorate_server::net::client_port::FOUR_LETTER_WORDS;
 use quorate_testkit::peers::Client;
 use zk_wire::client::ConnectResponse;
 use zk_wire::client::connect::session_password;
 
-use crate::process::{Server, TIMEOUT, standalone, word};
+use crate::process::{Server, TIMEOUT, quorate, standalone, word};
 use crate::tenants::{anonymous, password_login, provision};
 
 const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n4lw.commands.whitelist=*\nquorate.admin.trustLoopback=true\n\
@@ -28,32 +26,6 @@ const CALLERS: [Option<&str>; 5] = [
     Some("super:pw"),
 ];
 
-/// One letter for each of [`CALLERS`]: `-` is refused, `y` is answered, and `D` is answered with the tenant's data.
-const ACCESS: [(&str, &str); 4] = [
-    (
-        "yyyyy",
-        "GET /livez, GET /readyz, GET /metrics, GET /v1/status, GET /v1/log/level, GET /v1/tenants, GET /, GET /ui,
-         GET /ui/{file}, GET /v1/overview, GET /v1/overview/stream, GET /commands, GET /commands/{command},
-         GET /commands/configuration, GET /commands/connection_stat_reset, GET /commands/connections, GET /commands/dirs,
-         GET /commands/dump, GET /commands/environment, GET /commands/get_trace_mask, GET /commands/hash,
-         GET /commands/initial_configuration, GET /commands/is_read_only, GET /commands/last_snapshot,
-         GET /commands/leader, GET /commands/monitor, GET /commands/observer_connection_stat_reset,
-         GET /commands/observers, GET /commands/ruok, GET /commands/server_stats, GET /commands/set_trace_mask,
-         GET /commands/stat_reset, GET /commands/stats, GET /commands/system_properties, GET /commands/voting_view,
-         GET /commands/watch_summary, GET /commands/watches, GET /commands/watches_by_path, GET /commands/zabstate,
-         POST /v1/site/peer",
-    ),
-    ("---DD", "GET /v1/znodes"),
-    ("----D", "GET /commands/snapshot"),
-    (
-        "----y",
-        "POST /v1/log/level, POST /v1/leader/transfer, POST /v1/bootstrap, POST /v1/migration, POST /v1/reconfig,
-         POST /v1/restore, GET /v1/connections, POST /v1/connections/shed, POST /v1/tenants, POST /v1/site/survey,
-         POST /v1/site/registry, POST /v1/site/no-promotion,
-         GET /v1/subtrees, POST /commands/restore, POST /commands/shed_connections",
-    ),
-];
-
 fn log_in(server: &Server, caller: Option<&str>) -> Option<Client> {
     let mut client = anonymous(server);
     if let Some((user, password)) = caller.and_then(|login| login.split_once(':')) {
@@ -62,23 +34,19 @@ fn log_in(server: &Server, caller: Option<&str>) -> Option<Client> {
     Some(client)
 }
 
-/// Returns a server on which the tenant `solr` has written a node with a password that is now revoked.
+/// Returns a server on which the tenant `solr` has written an open znode with a password that is now revoked.
 fn shared_server() -> (Server, tempfile::TempDir) {
     let (server, dir) = standalone(SETTINGS);
-    let protected = |name, password| Provision {
-        protects_tree: true,
-        protects_sessions: Some(true),
-        ..password_login(name, "digest", password, false)
-    };
-    provision(&server, "other", protected("other", "pw"));
-    provision(&server, "solr", protected("solr", "first"));
+    let login = |name, password| password_login(name, "digest", password, false);
+    provision(&server, "other", login("other", "pw"));
+    provision(&server, "solr", login("solr", "first"));
     let mut client = log_in(&server, CALLERS[2]).unwrap();
-    client.create_private("/solr/data").unwrap();
-    client.set("/solr/data", PRIVATE.as_bytes()).unwrap();
-    provision(&server, "solr", protected("solr", "second"));
+    client.create("/solr/data", PRIVATE.as_bytes(), 0).unwrap();
+    provision(&server, "solr", login("solr", "second"));
     (server, dir)
 }
 
+/// Returns `-` for a refusal, `y` for an answer, and `D` for an answer with the tenant's data.
 fn letter(is_answered: bool, answer: &str) -> char {
     match (answer.contains(PRIVATE), is_answered) {
         (true, _) => 'D',
@@ -116,35 +84,17 @@ fn request(server: &Server, route: &str, caller: Option<&str>) -> char {
 #[test]
 fn only_the_current_password_and_an_administrator_reach_a_tenants_data_on_any_port_or_route() {
     let (server, _dir) = shared_server();
-    let routes = ACCESS.iter().flat_map(|(letters, routes)| {
-        routes
-            .split(',')
-            .map(move |route| (route.trim().to_owned(), (*letters).to_owned()))
-    });
-    let expected: BTreeMap<String, String> = routes.collect();
-    let mut found = BTreeMap::new();
-    for route in ROUTES
-        .iter()
-        .map(|route| format!("{} {}", route.method, route.path()))
-    {
-        let letters = CALLERS
-            .iter()
-            .map(|caller| request(&server, &route, *caller));
-        found.insert(route.clone(), letters.collect::<String>());
-    }
-    let differences =
-        |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>| -> Vec<String> {
-            let differing = one
-                .iter()
-                .filter(|(route, letters)| other.get(*route) != Some(letters));
-            differing
-                .map(|(route, letters)| format!("{route}: {letters}"))
-                .collect()
+    for route in ROUTES {
+        let expected = match route.access {
+            Access::Anybody | Access::Status => "yyyyy",
+            Access::Znodes => "---DD",
+            _ if route.path() == "/commands/snapshot" => "----D",
+            Access::Details | Access::Administrator => "----y",
         };
-    assert_eq!(
-        differences(&found, &expected),
-        differences(&expected, &found)
-    );
+        let route = format!("{} {}", route.method, route.path());
+        let letters = CALLERS.map(|caller| request(&server, &route, caller));
+        assert_eq!(String::from_iter(letters), expected, "{route}");
+    }
 
     let on_client_port = |attempt: fn(&mut Client) -> char| -> String {
         let result =
@@ -183,21 +133,18 @@ fn only_the_current_password_and_an_administrator_reach_a_tenants_data_on_any_po
 }
 
 #[test]
-fn protected_session_cannot_be_resumed_from_its_id_and_sessions_survive_both_switches() {
+fn sessions_are_protected_from_the_start_and_survive_both_switches() {
     let (server, _dir) = standalone(SETTINGS);
     let switch = |is_on| {
-        let protects_sessions = Some(is_on);
-        provision(
-            &server,
-            "a",
-            Provision {
-                protects_sessions,
-                ..Provision::default()
-            },
-        );
+        let state = if is_on { "on" } else { "off" };
+        let arguments = ["protect-sessions", state, "--admin", &server.admin];
+        let output = quorate().args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(server.status().unwrap()["protectsSessions"], is_on);
         anonymous(&server).session().clone()
     };
-    let sessions = [false, true, false].map(switch);
+    let first = anonymous(&server).session().clone();
+    let sessions = [first, switch(false), switch(true)];
     let resumes = |session: &ConnectResponse| {
         Client::resume(server.client.parse().unwrap(), TIMEOUT, session).is_ok()
     };
@@ -207,7 +154,7 @@ fn protected_session_cannot_be_resumed_from_its_id_and_sessions_survive_both_swi
             password: session_password(session.session),
             ..session
         });
-        assert_eq!(guessed.each_ref().map(resumes), [true, false, true]);
+        assert_eq!(guessed.each_ref().map(resumes), [false, true, false]);
         assert_eq!(sessions.each_ref().map(resumes), [true; 3]);
     }
 }

@@ -90,7 +90,7 @@ fn loading_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
 /// `/metrics` needs no authentication, so it names no client if the admin page does need it.
 fn busiest_clients(scrape: &Scrape<'_>) -> Sample<'static> {
     let admin = scrape.settings.admin.as_ref();
-    let is_public = admin.is_some_and(|admin| matches!(admin.page_login, PageLogin::Optional));
+    let is_public = admin.is_some_and(|admin| admin.page_login != Some(PageLogin::Required));
     let clients = scrape.load.clients.iter().filter(|_| is_public);
     let series = clients.map(|client| {
         let address = client.address.to_string();

@@ -3,7 +3,7 @@
 use std::io::read_to_string;
 use std::path::Path;
 
-use zk_core::config::ClientLimits;
+use zk_core::config::{ClientLimits, SessionSecret};
 use zk_core::{
     AuthSettings, Configs, HoldSettings, KeeperSettings, NodeSettings, PeerConfig,
     ReconfigSettings, SessionModes,
@@ -155,6 +155,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         history: cx.params.storage.policy.history,
         // Differs at every start, like a seed taken from the clock.
         seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
+        session_secret: (cx.params.like_apache.is_empty()).then_some(SessionSecret([sid; _])),
         auth: AuthSettings {
             skip_acl: reconfigures(&cx.params),
             ..AuthSettings::default()

@@ -12,7 +12,6 @@ use axum::routing::get;
 use axum::{Json, Router};
 use jiff::Timestamp;
 use quorate_admin::token;
-use quorate_admin::token::is_direct_loopback;
 use quorate_admin::{BACKUP_PATH, BackupGap, BackupPage};
 use quorate_backup::{Archive, Gap};
 use tokio::net::TcpListener;
@@ -235,7 +234,10 @@ async fn authorize<'a>(
     headers: &HeaderMap,
 ) -> std::io::Result<Option<&'a mpsc::Sender<UploadRequest>>> {
     // The plugin's port-forward arrives on loopback. So can a web page's request, but that has an `Origin`.
-    if is_direct_loopback(from, headers) && !headers.contains_key(header::ORIGIN) {
+    if token::is_loopback(from)
+        && !token::is_forwarded(headers)
+        && !headers.contains_key(header::ORIGIN)
+    {
         return Ok(Some(&shared.requests.immediate));
     }
     let data_dir = shared.data_dir.clone();

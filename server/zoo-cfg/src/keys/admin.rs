@@ -29,14 +29,14 @@ pub(super) const ADMIN: &[Key] = &[
         .doc("enables the command `restore`"),
     key("admin.rateLimiterIntervalInMS", Prefixed, raised(300_000, 0, INT_MAX))
         .doc("**µs** between two snapshots and ms between two restores, as in Apache"),
-    key("quorate.page.login", Prefixed, text("optional"))
-        .doc("`required`: the admin port shows clients, paths and settings only after authentication"),
+    key("quorate.page.login", Prefixed, TEXT)
+        .doc("`optional` or `required`: [exceptions](access.md#exceptions) to who may read what on the admin port"),
     key("quorate.page.url.N", Prefixed, TEXT)
         .effective_default("`/ui` at the member's host")
         .doc("URL at which a browser opens the page of server N, for links behind published ports or a proxy"),
     key("quorate.admin.trustLoopback", Prefixed, Boolean(true))
         .effective_default("`true`, `false` with `quorate.operatorDigest`")
-        .doc("whether a connection from loopback is [a local caller](access.md#local-callers)"),
+        .doc("whether a local process of root or of the server's user is [an administrator](access.md#administrators)"),
     key("quorate.admin.hosts", Prefixed, LIST)
         .doc("additional host names for the admin port, separated by commas: [browsers](access.md#browsers)"),
     key("quorate.zone", Prefixed, TEXT)

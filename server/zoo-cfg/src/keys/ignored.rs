@@ -18,6 +18,8 @@ const MESSAGES: &str = "use log level `debug`";
 const PATH_STATS: &str = "see the metrics per namespace";
 const RECONNECT: &str = "observers reconnect as quickly as followers";
 const SYNC_ENABLED: &str = "observers always write log and snapshots";
+const SUPPLIER: &str =
+    "no Java class can supply keys or check certificates; use the key store and the trust store";
 const REVOCATION: &str = "OCSP responders are not asked, but ssl.crl checks revocation lists";
 
 pub(super) const IGNORED: &[Key] = &[
@@ -135,12 +137,12 @@ pub(super) const IGNORED: &[Key] = &[
         Prefixed,
         "one implementation handles plaintext and TLS",
     ),
-    not_applicable("ssl.context.supplier.class", Prefixed, JAVA),
     not_applicable(
         "ssl.handshakeDetectionTimeoutMillis",
         Prefixed,
         "`nio.sessionlessCnxnTimeout` limits the wait for a client's first byte",
     ),
+    not_applicable("ssl.quorum.sslProvider", Prefixed, JAVA),
     not_applicable("ssl.sslProvider", Prefixed, JAVA),
     not_applicable("tcpKeepAlive", Prefixed, ALWAYS),
     not_applicable("test.allowDiscontinuousProposals", Prefixed, TESTS),
@@ -213,12 +215,6 @@ pub(super) const IGNORED: &[Key] = &[
         "",
         "compressed snapshots can be read, but not written",
     ),
-    not_configurable(
-        "ssl.quorum.context.supplier.class",
-        Prefixed,
-        "",
-        "keys are read from files",
-    ),
     not_configurable("syncEnabled", Field, "true", SYNC_ENABLED),
     not_configurable(
         "txnLogSizeLimitInKb",
@@ -227,6 +223,8 @@ pub(super) const IGNORED: &[Key] = &[
         "a new log file begins with each snapshot",
     )
     .doc("a new log file starts with each snapshot. Use `snapSizeLimitInKb`"),
+    rejected("ssl.context.supplier.class", Prefixed, SUPPLIER),
     rejected("ssl.ocsp", Prefixed, REVOCATION),
+    rejected("ssl.quorum.context.supplier.class", Prefixed, SUPPLIER),
     rejected("ssl.quorum.ocsp", Prefixed, REVOCATION),
 ];

@@ -29,13 +29,11 @@ pub struct AdminSettings {
     pub restore_enabled: bool,
     /// The minimum interval between `restore` commands: `admin.rateLimiterIntervalInMS` in milliseconds, as in Apache.
     pub restore_interval: Duration,
-    /// `quorate.page.login`: whether the web UI and the commands that expose clients, paths or settings require a
-    /// login.
-    pub page_login: PageLogin,
+    /// `quorate.page.login`, if it is set.
+    pub page_login: Option<PageLogin>,
     /// `quorate.page.url.N`: the `http` or `https` URLs of the members' pages, by server id.
     pub page_urls: BTreeMap<i64, String>,
-    /// `quorate.admin.trustLoopback`: whether a loopback connection counts as a local caller. If false, only callers
-    /// that present the admin token count as local.
+    /// `quorate.admin.trustLoopback`: whether a local process of root or of the server's user is an administrator.
     pub trusts_loopback: bool,
     /// `quorate.admin.hosts`: host names that browsers may use for the admin port, in addition to this server's known
     /// names.
@@ -48,12 +46,12 @@ pub struct AdminSettings {
     pub tls: Option<TlsSettings>,
 }
 
-/// Whether viewing the web UI and the data behind it requires a login. The znode browser always requires a login.
+/// An exception to the admin port's rule that the status is open, and that the details need an administrator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PageLogin {
-    /// No login is needed, as with Apache's admin commands.
+    /// Everybody may read the details, as with Apache's admin commands.
     Optional,
-    /// Access is limited to the superuser and to users to whom the ACL of `/` grants all permissions.
+    /// The status that the page shows needs an administrator too.
     Required,
 }
 
@@ -142,12 +140,13 @@ fn hosts(r: &Reader) -> Vec<String> {
     comma_list(text).map(str::to_ascii_lowercase).collect()
 }
 
-fn page_login(r: &Reader) -> Result<PageLogin, ConfigError> {
+fn page_login(r: &Reader) -> Result<Option<PageLogin>, ConfigError> {
     const KEY: &str = "quorate.page.login";
-    match r.text_or_default(KEY) {
-        "optional" => Ok(PageLogin::Optional),
-        "required" => Ok(PageLogin::Required),
-        _ => Err(r.invalid(KEY, "write optional or required")),
+    match r.text(KEY) {
+        None => Ok(None),
+        Some("optional") => Ok(Some(PageLogin::Optional)),
+        Some("required") => Ok(Some(PageLogin::Required)),
+        Some(_) => Err(r.invalid(KEY, "write optional or required")),
     }
 }
 

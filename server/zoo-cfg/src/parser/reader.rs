@@ -416,6 +416,14 @@ impl Reader {
                 // Silently ignore unknown `-D` properties without the `zookeeper.` prefix: they are meant for other
                 // Java code.
                 None if matches!(origin, Origin::Flag(_)) && name == key => {}
+                None if !value.is_empty()
+                    && let Some(remedy) = spelling::remedy_for_critical(name) =>
+                {
+                    let why = format!(
+                        "this key is unknown, and may be meant to restrict access or to name members; {remedy}"
+                    );
+                    return Err(self.invalid(name, why));
+                }
                 None => match spelling::suggest(name) {
                     Some(right) => self.warn(format!("{key}: unknown key, ignored; write {right}")),
                     None => unknown.push(key.as_str()),

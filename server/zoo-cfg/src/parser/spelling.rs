@@ -1,6 +1,6 @@
 //! Finds the intended key for a misspelled one.
 
-use crate::keys::{all, find};
+use crate::keys::{CRITICAL_KEY_PREFIXES, all, find, is_critical};
 
 /// Headings in Apache's administrator's guide that look like keys, each with the real key. Apache servers also ignore a
 /// heading that is used as a key.
@@ -51,22 +51,6 @@ pub(super) fn suggest(name: &str) -> Option<String> {
     below.or_else(|| correct_case(name))
 }
 
-/// Prefixes of keys for which the wrong letter case is an error, not a warning. Ignoring such a key could make a member
-/// run standalone or disable a security feature.
-const CRITICAL_KEY_PREFIXES: [&str; 11] = [
-    "server.",
-    "group.",
-    "weight.",
-    "dynamicConfigFile",
-    "quorate.members.",
-    "quorate.migration.",
-    "quorate.site.",
-    "sslQuorum",
-    "quorum.auth.",
-    "sessionRequireClientSASLAuth",
-    "enforce.auth.",
-];
-
 /// Returns the correct spelling if `name` is a membership or security key in the wrong letter case.
 pub(super) fn correct_critical_case(name: &str) -> Option<String> {
     let begins = |key: &&str| {
@@ -77,6 +61,22 @@ pub(super) fn correct_critical_case(name: &str) -> Option<String> {
         return None;
     }
     correct_case(name)
+}
+
+/// Returns the remedy if the unknown key `name` may be meant to restrict access or to name members: it belongs to a group
+/// of such keys, or is a misspelling of one.
+pub(super) fn remedy_for_critical(name: &str) -> Option<String> {
+    const GROUPS: [&str; 4] = ["ssl.", "quorum.auth.", "enforce.auth.", "authprovider"];
+    let meant = correct_case(name).or_else(|| closest(name).map(str::to_owned));
+    let is_in_group = GROUPS
+        .iter()
+        .any(|group| name.to_ascii_lowercase().contains(group));
+    match meant.filter(|key| is_critical(key)) {
+        Some(key) => Some(format!("write {key}, or remove it")),
+        None => {
+            is_in_group.then(|| "correct it, or remove it to run without its effect".to_owned())
+        }
+    }
 }
 
 fn correct_case(name: &str) -> Option<String> {
@@ -128,6 +128,31 @@ mod tests {
         }
         for (heading, key) in HEADINGS {
             assert!(find(heading).is_none() && find(key).is_some(), "{heading}");
+        }
+    }
+
+    #[test]
+    fn unknown_key_is_critical_if_it_may_restrict_access_or_name_members() {
+        for (name, remedy) in [
+            ("ssl.keystore.location", Some("write ssl.keyStore.location")),
+            ("ssl.revocationEnabled", Some("correct it")),
+            ("metricsProvider.ssl.need.client.auth", Some("correct it")),
+            ("enforce.auth.enable", Some("write enforce.auth.enabled")),
+            ("clientPortAdress", Some("write clientPortAddress")),
+            ("secureclientport", Some("write secureClientPort")),
+            ("sever.1", Some("write server.N")),
+            ("tickTmie", None),
+            ("sasl.client", None),
+            ("client.secure", None),
+        ] {
+            let found = remedy_for_critical(name);
+            assert_eq!(found.is_some(), remedy.is_some(), "{name}");
+            assert!(
+                found
+                    .unwrap_or_default()
+                    .starts_with(remedy.unwrap_or_default()),
+                "{name}"
+            );
         }
     }
 

@@ -193,3 +193,25 @@ fn listener_with_invalid_or_ineffective_fields_is_rejected() {
     let no_host: fn(&mut Listener) = |one| one.host_names.push("zk_1.example.com".to_owned());
     check_create(with(no_host, None), Some("hostNames must be DNS names"));
 }
+
+#[test]
+fn new_load_balancer_needs_source_ranges_and_an_existing_one_stays_valid() {
+    let listener = serde_json::json!({"listeners": [{"name": "edge", "type": "LoadBalancer"}]});
+    let site = serde_json::json!({"site": {
+        "name": "east", "firstId": 1, "secretName": "site-quorate-files", "podServices": {"type": "LoadBalancer"},
+    }});
+    for fields in [listener, site] {
+        let mut object = serde_json::to_value(ensemble(3)).unwrap();
+        let spec = object["spec"].as_object_mut().unwrap();
+        spec.extend(fields.as_object().unwrap().clone());
+        let mut open: ZkEnsemble = serde_json::from_value(object).unwrap();
+        open.status = None;
+        check_create(|new| *new = open.clone(), Some("needs sourceRanges"));
+        open.status = Some(crate::ZkEnsembleStatus::default());
+        check_update(
+            |new| new.spec = open.spec.clone(),
+            Some("needs sourceRanges"),
+        );
+        assert!(validate_cel_update(&open, &open).is_ok(), "{fields}");
+    }
+}

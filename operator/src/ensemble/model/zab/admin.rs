@@ -71,6 +71,7 @@ impl Zab {
                     ..BlockerPage::default()
                 }),
                 serving: server.leader.is_some(),
+                protects_sessions: Some(self.tenants.protects_sessions()),
                 history: if disk.is_whole {
                     History::Whole
                 } else {

@@ -16,9 +16,10 @@ use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{CloseCause, ConnId, Output, Outputs, SHED_REASON};
 use crate::reply_frame::ReplyFrame;
+use crate::request::guard::RootAcls;
 use crate::request::older_releases::restore_create2;
 use crate::request::read::{ReadContext, ReadReply, encode, read};
-use crate::request::{acl, cost};
+use crate::request::{acl, cost, guard};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
 
@@ -180,8 +181,9 @@ impl Clients {
         changes: &[Change],
         out: &mut Outputs,
     ) {
+        let roots = RootAcls::new(db, changes);
         for change in changes {
-            self.notify_change(db, header, change, out);
+            self.notify_change(db, header, (change, &roots), out);
         }
     }
 
@@ -211,7 +213,7 @@ impl Clients {
         &mut self,
         db: &Database,
         header: &TxnHeader,
-        change: &Change,
+        (change, roots): (&Change, &RootAcls<'_>),
         out: &mut Outputs,
     ) {
         for reported in watch::fire(self.watches.get_mut(), change) {
@@ -220,13 +222,18 @@ impl Clients {
                 count: reported.conns.len() as u64,
             }));
             let frame = reported.event.encode(Some(header.zxid));
+            let (path, acl) = (reported.event.path.as_str(), reported.acl.as_deref());
+            let root_acl = roots.above(path);
             for id in reported.conns {
                 let Some(conn) = self.conns.get(&id) else {
                     continue;
                 };
-                let acl = reported.acl.as_deref();
-                let cost = frame.len() as u64 + cost::acl_check(acl, &conn.identities);
-                let may_read = acl::permits(acl, perms::READ, &conn.identities, &self.settings);
+                let identities = &conn.identities;
+                let checks =
+                    cost::acl_check(acl, identities) + cost::acl_check(root_acl, identities);
+                let cost = frame.len() as u64 + checks;
+                let may_read = acl::permits(acl, perms::READ, identities, &self.settings)
+                    && guard::may_read(path, root_acl, identities, &self.settings);
                 if !self.may_notify(cost, out) {
                     self.close(id, "one transaction causes too many notifications", out);
                 } else if may_read {

@@ -3,16 +3,17 @@
 //! A watch over the limit is refused with an error, never dropped silently: its client would wait forever for the
 //! event.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use zk_wire::client::Request;
 use zk_wire::data::perms;
 
 use super::{Clients, FrameKind};
-use crate::db::Database;
+use crate::db::{Database, Node};
 use crate::io::{ConnId, Output, Outputs};
 use crate::reply_frame::ReplyFrame;
-use crate::request::acl;
+use crate::request::{acl, guard};
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Mono;
 use crate::watch;
@@ -80,9 +81,8 @@ impl Clients {
             return true;
         };
         // Cache the READ check per ACL: one request may name a node with a long ACL thousands of times.
-        let mut readable_by_acl = BTreeMap::new();
-        let watches = self.watches.get_mut();
-        let missed = watch::catch_up(watches, db, id, carried, |node| {
+        let readable_by_acl = RefCell::new(BTreeMap::new());
+        let may_read = |node: &Node<'_>| {
             let permits = || {
                 acl::permits(
                     db.acl_ref(node),
@@ -91,10 +91,13 @@ impl Clients {
                     &self.settings,
                 )
             };
-            *readable_by_acl
-                .entry(node.header.acl_id)
-                .or_insert_with(permits)
-        });
+            let mut checked = readable_by_acl.borrow_mut();
+            *checked.entry(node.header.acl_id).or_insert_with(permits)
+        };
+        let is_hidden =
+            |path: &str| guard::is_hidden(db, path, &conn.identities, |root| may_read(root));
+        let watches = self.watches.get_mut();
+        let missed = watch::catch_up(watches, db, id, carried, may_read, is_hidden);
         if watches.bytes() > self.limits.watches_bytes {
             report_limit(ClientLimit::Watches, out);
             return false;

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_wire::StatPersisted;
 use zk_wire::client::{CreateOp, CreateRequest, ErrorCode};
 use zk_wire::data::perms;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
-use zk_wire::{StatPersisted, tenant};
 
 use super::{Prep, split};
-use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
+use crate::db::{BUILT_IN, container_owner, is_valid, recounted_by, ttl_owner};
 use crate::request::outstanding::{FutureNode, UsageChange};
 use crate::request::{acl, cost};
 
@@ -74,6 +74,10 @@ impl Prep<'_> {
             self.context.auth,
             &self.context.cfg.auth,
         )?;
+        // Clients create the ancestors of their paths, and expect `NodeExists` for `/zookeeper`.
+        if !BUILT_IN.contains(&request.path.as_str()) {
+            self.guard_change(&request.path)?;
+        }
         let parent = self.node(parent_path)?;
         self.require(&parent, perms::CREATE)?;
         let mut path = request.path.clone();
@@ -88,10 +92,6 @@ impl Prep<'_> {
         }
         if parent.is_ephemeral {
             return Err(ErrorCode::NoChildrenForEphemerals);
-        }
-        // `/zookeeper` is open by default, and a forged registry would grant the identities of tenants.
-        if path == tenant::REGISTRY_PATH && !acl::is_super(self.context.auth) {
-            return Err(ErrorCode::NoAuth);
         }
         self.check_quota(
             &path,

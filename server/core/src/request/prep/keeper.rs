@@ -11,8 +11,8 @@
 //! operations to the request's parts (`clients/keeper_write.rs`).
 //!
 //! A part needs no permission beyond those of the standard requests that it replaces, although Keeper asks for more.
-//! Otherwise, enabling the extensions would lock ClickHouse out of a shared ensemble. Whether a node exists is no secret:
-//! `exists` answers `NoAuth` or `NoNode` to anyone.
+//! Otherwise, enabling the extensions would lock ClickHouse out of a shared ensemble. Whether a node exists is a secret only
+//! below a tenant's root: elsewhere, `exists` answers `NoAuth` or `NoNode` to anyone.
 
 use zk_wire::Stat;
 use zk_wire::client::keeper::KeeperWrite;
@@ -56,15 +56,17 @@ impl Prep<'_> {
     ) -> Result<Option<TxnBody>, ErrorCode> {
         match part {
             KeeperWrite::Standard(op) => self.multi_op(op).map(Some),
-            KeeperWrite::CheckNotExists { path, version } => match self.check(path, *version) {
-                Ok(_) => Err(ErrorCode::NodeExists),
-                Err(ErrorCode::NoAuth) if *version == -1 => Err(ErrorCode::NodeExists),
-                // No node has a malformed path.
-                Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::BadArguments) => {
-                    Ok(None)
+            KeeperWrite::CheckNotExists { path, version } => {
+                match self.guard_read(path).map(|()| self.check(path, *version))? {
+                    Ok(_) => Err(ErrorCode::NodeExists),
+                    Err(ErrorCode::NoAuth) if *version == -1 => Err(ErrorCode::NodeExists),
+                    // No node has a malformed path.
+                    Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::BadArguments) => {
+                        Ok(None)
+                    }
+                    Err(code) => Err(code),
                 }
-                Err(code) => Err(code),
-            },
+            }
             KeeperWrite::CreateIfNotExists(create) => self.create_if_not_exists(create),
             KeeperWrite::TryRemove { path, version } => match self.delete(path, *version) {
                 Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::NotEmpty) => Ok(None),
@@ -101,6 +103,7 @@ impl Prep<'_> {
         create: &CreateRequest,
     ) -> Result<Option<TxnBody>, ErrorCode> {
         self.context.session_check.write?;
+        self.guard_read(&create.path)?;
         let parent = self.node(split(&create.path)?.0)?;
         let exists = self.node(&create.path).is_ok();
         if !exists {
@@ -135,12 +138,18 @@ impl Prep<'_> {
         if !is_valid(path) || BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
         }
+        self.guard_deletion(path)?;
         let Ok(parent) = self.node(split(path)?.0) else {
             return Ok(Vec::new());
         };
         self.require(&parent, perms::DELETE)?;
         if self.node(path).is_err() {
             return Ok(Vec::new());
+        }
+        // The limit must not reveal the size of a tenant below `path`.
+        for root in self.db.tenant_roots_below(path) {
+            self.work += ENTRY;
+            self.guard_deletion(root)?;
         }
         let mut paths = Vec::new();
         let below = self.outstanding.descendants(self.db, path);

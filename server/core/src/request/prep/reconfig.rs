@@ -14,6 +14,7 @@ use zk_wire::{DecodeError, Sid};
 
 use super::Prep;
 use crate::db::{CONFIG_PATH, member_without_address};
+use crate::request::acl::is_super;
 use crate::status::PeerEvent;
 
 /// Maximum number of characters logged for a refusal. The reason quotes client input, which can be a megabyte long.
@@ -70,6 +71,11 @@ impl Prep<'_> {
         let settings = self.context.cfg.reconfig;
         if !settings.enabled {
             let why = "reconfiguration is off; set reconfigEnabled=true on all servers to allow it";
+            return Err(refused(ErrorCode::ReconfigDisabled, why));
+        }
+        if settings.needs_super && !is_super(self.context.auth) {
+            let why =
+                "with skipACL, only an administrator may change the members; use quorate members";
             return Err(refused(ErrorCode::ReconfigDisabled, why));
         }
         let writes = self.context.session_check.write;

@@ -66,7 +66,7 @@ impl Prep<'_> {
         }
     }
 
-    fn restore_node(&mut self, create: &CreateTxn) -> Result<TxnBody, ErrorCode> {
+    pub(super) fn restore_node(&mut self, create: &CreateTxn) -> Result<TxnBody, ErrorCode> {
         match create.kind {
             CreateKind::Ttl(_) if !self.context.cfg.node_settings.extended_types => {
                 return Err(ErrorCode::Unimplemented);

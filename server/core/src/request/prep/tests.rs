@@ -54,6 +54,7 @@ fn settings() -> PeerConfig {
         transfer: true,
         early_commit: true,
         like_apache: false,
+        session_secret: None,
         hold: Default::default(),
         limits: Default::default(),
         reconfig: ReconfigSettings::default(),

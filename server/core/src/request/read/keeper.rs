@@ -1,6 +1,6 @@
 //! The reads of Keeper's dialect, as pure functions of the applied state.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::Stat;
 use zk_wire::client::keeper::{
@@ -11,7 +11,7 @@ use zk_wire::data::perms;
 
 use super::{MULTI_READ_WORK_MAX, NAME_BYTES, ReadContext, RequestedWatch};
 use crate::db::{Database, Node};
-use crate::request::cost;
+use crate::request::{cost, guard};
 use crate::watch::Registry;
 
 /// The error of a read that exceeds a limit. It fails the whole request, because ClickHouse reports only the first
@@ -123,8 +123,8 @@ struct Reader<'a> {
     room: u64,
     /// The estimated CPU cost of the ACL checks so far.
     work: u64,
-    /// The last ACL that was checked, by id, and whether it grants READ. Neighboring nodes usually share their ACL.
-    last_check: Option<(i64, bool)>,
+    /// Whether each ACL that was checked grants READ, by its id. The work limit bounds the entries.
+    checked: BTreeMap<i64, bool>,
 }
 
 impl<'a> Reader<'a> {
@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
             context,
             room: context.limits.replies_bytes.min(i32::MAX as u64),
             work: 0,
-            last_check: None,
+            checked: BTreeMap::new(),
         }
     }
 
@@ -145,8 +145,8 @@ impl<'a> Reader<'a> {
 
     fn may_read(&mut self, node: &Node<'_>) -> Result<bool, ErrorCode> {
         let acl_id = node.header.acl_id;
-        if let Some((_, may_read)) = self.last_check.filter(|(id, _)| *id == acl_id) {
-            return Ok(may_read);
+        if let Some(may_read) = self.checked.get(&acl_id) {
+            return Ok(*may_read);
         }
         let acl = self.db.acl_ref(node);
         self.work += cost::acl_check(acl, self.context.identities);
@@ -154,15 +154,27 @@ impl<'a> Reader<'a> {
             return Err(TOO_LARGE);
         }
         let may_read = self.context.is_permitted(acl, perms::READ);
-        self.last_check = Some((acl_id, may_read));
+        self.checked.insert(acl_id, may_read);
         Ok(may_read)
     }
 
     fn readable(&mut self, path: &str) -> Result<Node<'a>, ErrorCode> {
-        let node = self.db.node(path).ok_or(ErrorCode::NoNode)?;
+        let (db, identities) = (self.db, self.context.identities);
+        // A check that exceeds the work limit refuses the read too.
+        if guard::is_hidden(db, path, identities, |root| self.may_read(root) == Ok(true)) {
+            return Err(ErrorCode::NoAuth);
+        }
+        let node = db.node(path).ok_or(ErrorCode::NoNode)?;
         self.may_read(&node)?
             .then_some(node)
             .ok_or(ErrorCode::NoAuth)
+    }
+
+    /// Iterates over the children of `path` that the client sees.
+    fn children(&self, path: &str) -> impl Iterator<Item = (String, Node<'a>)> + use<'a> {
+        let hidden = guard::hidden_child(path, self.context.identities);
+        let children = self.db.child_nodes(path);
+        children.filter(move |(name, _)| Some(name.as_str()) != hidden)
     }
 
     fn read(&mut self, read: &KeeperRead) -> Result<Response, ErrorCode> {
@@ -215,7 +227,7 @@ impl<'a> Reader<'a> {
     ) -> Result<DetailedList, ErrorCode> {
         let reads_children = filter != ListFilter::All || with_stat || with_data;
         let mut list = DetailedList::default();
-        for (name, child) in self.db.child_nodes(path) {
+        for (name, child) in self.children(path) {
             self.reserve(NAME_BYTES + name.len() as u64)?;
             let is_hidden = reads_children && !self.may_read(&child)?;
             if is_hidden && (with_stat || with_data) {
@@ -242,7 +254,7 @@ impl<'a> Reader<'a> {
         let mut paths = Vec::new();
         let mut parents = VecDeque::from([path.trim_end_matches('/').to_owned()]);
         while let Some(parent) = parents.pop_front() {
-            for (name, child) in self.db.child_nodes(&parent) {
+            for (name, child) in self.children(&parent) {
                 if paths.len() as u64 == u64::from(limit) {
                     return Ok(paths);
                 }

@@ -86,7 +86,10 @@ fn cost_of(ask: &WriteRequest, local: &Local) -> u64 {
     let cost = match &ask.write {
         Write::Client(request) => estimator.cost(request),
         Write::CloseSession => estimator.cost(&Request::CloseSession),
-        Write::CreateSession { .. } | Write::DeleteContainer { .. } | Write::Refused(_) => CHANGE,
+        Write::CreateSession { .. }
+        | Write::DeleteContainer { .. }
+        | Write::CreateSessionKey(_)
+        | Write::Refused(_) => CHANGE,
     };
     cost.min(WINDOW_EXPENSIVE)
 }

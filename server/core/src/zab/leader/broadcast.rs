@@ -374,7 +374,10 @@ impl Leading {
                 session_check =
                     SessionCheck::evaluate(request.session, request.owner, &mut b.sessions, view);
             }
-            Write::CreateSession { .. } | Write::DeleteContainer { .. } | Write::Refused(_) => {}
+            Write::CreateSession { .. }
+            | Write::DeleteContainer { .. }
+            | Write::CreateSessionKey(_)
+            | Write::Refused(_) => {}
         }
         let asker = WriteContext {
             session: request.session,

@@ -1,19 +1,38 @@
-//! The leader's side of session leases (`request/clients/lease.rs`) and of the table of session moves between servers
+//! The leader's side of the session key, of session leases (`request/clients/lease.rs`) and of the table of session moves between servers
 //! (`session/moves.rs`).
 
 use zk_wire::quorum::{MoveId, SessionPacket};
 use zk_wire::{Epoch, SessionId};
 
 use super::confirmation::ConfirmedAction;
-use super::{Leading, Stage};
+use super::write_request::WriteRequest;
+use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;
+use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::time::Now;
 use crate::zab::Renewer;
 use crate::zab::sessions::send_sessions;
 
 impl Leading {
+    /// Proposes the session key if the ensemble is new. Does nothing after its first call in the broadcast phase.
+    pub(crate) fn create_session_key(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        if self.stage.broadcast().is_none() || !std::mem::take(&mut self.is_session_key_due) {
+            return Ok(());
+        }
+        let Some(secret) = local.secret_for_new_ensemble() else {
+            return Ok(());
+        };
+        let write = WriteRequest::internal(SessionId::NONE, Write::CreateSessionKey(secret));
+        self.propose(write, local, now, out)
+    }
+
     /// Extends the expiry of the sessions in `touches`. Once a quorum has confirmed the leadership, tells `renewer`
     /// that it may rely on the extension (a lease renewal).
     pub(crate) fn renew(

@@ -2,14 +2,17 @@
 //!
 //! Mirrors `ServerCnxn.getConnectionInfo` of Apache ZooKeeper 3.9.
 
+use std::sync::Arc;
+
 use super::ResponseFields;
+use crate::admin::access::Caller;
 use crate::admin::json::Json;
 use crate::net::client_port::Client;
 use crate::net::client_port::ClientTable;
 
 /// Lists every client connection with its counters, session and latencies (the `connections` command).
 pub(super) fn all(table: &ClientTable) -> ResponseFields {
-    by_port(table, |client| {
+    by_port(table.all(), |client| {
         let mut members = brief_fields(client);
         let p = client.stats.snapshot();
         let (session, timeout_ms) = p.session.unwrap_or((0, 0));
@@ -30,14 +33,18 @@ pub(super) fn all(table: &ClientTable) -> ResponseFields {
     })
 }
 
-/// Lists every client connection with only its address and counters (for the `stats` command).
-pub(super) fn brief(table: &ClientTable) -> ResponseFields {
-    by_port(table, brief_fields)
+/// Lists every client connection with only its address and counters (for the `stats` command). The lists are
+/// empty for a caller that sees no details.
+pub(super) fn brief(table: &ClientTable, caller: &Caller) -> ResponseFields {
+    match caller.sees_details {
+        true => by_port(table.all(), brief_fields),
+        false => by_port(Vec::new(), brief_fields),
+    }
 }
 
-fn by_port(table: &ClientTable, show: impl Fn(&Client) -> ResponseFields) -> ResponseFields {
+fn by_port(clients: Vec<Arc<Client>>, show: impl Fn(&Client) -> ResponseFields) -> ResponseFields {
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
-    for client in table.all() {
+    for client in clients {
         let list = if client.secure {
             &mut secure
         } else {

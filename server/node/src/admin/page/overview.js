@@ -190,6 +190,10 @@ function disk(o) {
 }
 
 function clients(o) {
+  if (o.topClients === null) {
+    fill(byId('client-table'), el('p', { class: 'muted', text: 'Only an administrator sees the connections.' }));
+    return;
+  }
   const list = o.topClients[byId('order').value];
   if (list.length === 0) {
     fill(byId('client-table'), el('p', { class: 'muted', text: 'No client is connected to this server.' }));

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -19,6 +20,7 @@ use super::members::{EnsembleView, Health, Member};
 use super::names;
 use super::top_clients::{self, TopClients};
 use crate::admin::AdminContext;
+use crate::admin::access::Caller;
 use crate::admin::status::status_page;
 use crate::context::ServerContext;
 use crate::net::client_port::Client;
@@ -47,7 +49,8 @@ struct Overview {
     /// Recent elections, newest first.
     elections: Vec<Election>,
     fsync: Fsync,
-    top_clients: TopClients,
+    /// `None` for a caller that sees no details.
+    top_clients: Option<TopClients>,
     limits: Vec<LimitUsage>,
     load: Load,
 }
@@ -87,22 +90,32 @@ struct LimitUsage {
     reached: Option<u64>,
 }
 
-/// Caches the last serialized overview, with the process uptime at which it was built.
+/// A serialized overview, with the process uptime at which it was built.
+type Cached = Mutex<Option<(Duration, Arc<str>)>>;
+
+/// Caches the last overview for each kind of caller.
 #[derive(Debug, Default)]
-pub(super) struct OverviewCache(Mutex<Option<(Duration, Arc<str>)>>);
+pub(super) struct OverviewCache {
+    public: Cached,
+    detailed: Cached,
+}
 
 impl OverviewCache {
     /// Returns the overview as JSON, rebuilding it if the cached copy has expired.
-    pub(super) fn current(&self, admin: &AdminContext) -> Arc<str> {
+    pub(super) fn current(&self, admin: &AdminContext, caller: &Caller) -> Arc<str> {
         let now = admin.context.clock.elapsed();
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = match caller.sees_details {
+            true => &self.detailed,
+            false => &self.public,
+        };
+        let mut last = cached.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, text)) = &*last
             && now.saturating_sub(*at) < CACHE_TTL
         {
             return text.clone();
         }
         // Serialization cannot fail: the overview contains no map with non-string keys.
-        let text = serde_json::to_string(&overview(admin)).unwrap_or_default();
+        let text = serde_json::to_string(&overview(admin, caller)).unwrap_or_default();
         let text: Arc<str> = text.into();
         *last = Some((now, text.clone()));
         text
@@ -110,13 +123,16 @@ impl OverviewCache {
 }
 
 /// Handles `GET /v1/overview` from the cache.
-pub(in crate::admin) async fn get(State(shared): State<Arc<UiState>>) -> Response {
+pub(in crate::admin) async fn get(
+    State(shared): State<Arc<UiState>>,
+    Extension(caller): Extension<Caller>,
+) -> Response {
     let kind = [(header::CONTENT_TYPE, "application/json")];
-    let text = shared.overviews.current(&shared.admin);
+    let text = shared.overviews.current(&shared.admin, &caller);
     (kind, text.to_string()).into_response()
 }
 
-fn overview(admin: &AdminContext) -> Overview {
+fn overview(admin: &AdminContext, caller: &Caller) -> Overview {
     let context = &admin.context;
     let published = admin.core.published();
     let clients = admin.port.clients.all();
@@ -139,7 +155,7 @@ fn overview(admin: &AdminContext) -> Overview {
         members,
         elections: context.history.elections(),
         fsync: fsync(context),
-        top_clients: TopClients::rank(&clients),
+        top_clients: caller.sees_details.then(|| TopClients::rank(&clients)),
         limits: limits(admin, &clients),
         load: Load::clone(&admin.port.load.load()),
     }

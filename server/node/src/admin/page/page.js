@@ -1,14 +1,13 @@
-// The page: who is logged in, and what is shown to them.
+// The page's entry point: keeps the login, and shows the parts that the server answers with it.
 
 import { byId } from './dom.js';
 import { follow, headersOf, refusal } from './live.js';
 import * as overview from './overview.js';
 import * as znodes from './znodes.js';
 
-const required = document.body.dataset.login === 'required';
 const STATES = { live: 'Live', polling: 'Every 2 s', broken: 'No connection', waiting: 'Not logged in' };
 
-// Nothing but this variable has it, so a reload asks again.
+// The value of the Authorization header. It is stored nowhere else, so a reload forgets it.
 let credential = null;
 let stream = null;
 let before = null;
@@ -18,93 +17,97 @@ function start() {
   byId('order').addEventListener('change', overview.redraw);
   byId('login-form').addEventListener('submit', (event) => {
     event.preventDefault();
-    logIn();
+    logIn(`digest ${byId('user').value}:${byId('password').value}`, true);
   });
   byId('log-out').addEventListener('click', logOut);
-  byId('login-why').textContent = required
-    ? 'Log in as the super user, or as a user whom the ACL of / grants all permissions.'
-    : 'Log in to see znodes. Their ACLs decide what you see: for znodes that are open to all, any user and password will do.';
-  if (!required) {
-    byId('znodes').append(byId('login'));
-    watch();
-  }
-  arrange();
+  // Opening a link in the tab that shows the page changes only the fragment.
+  window.addEventListener('hashchange', useLink);
+  use(null);
+  if (!useLink()) logIn(null, false);
 }
 
-function watch() {
-  stream?.abort();
-  stream = new AbortController();
-  follow(credential, stream.signal, show, tell);
+// Logs in with the token of a link from `quorate page-link`, and removes the token from the address. False without one.
+function useLink() {
+  const token = new URLSearchParams(location.hash.slice(1)).get('token');
+  if (token === null) return false;
+  history.replaceState(null, '', location.pathname);
+  logIn(`Bearer ${token}`, false);
+  return true;
 }
 
 function show(o) {
   const aloud = overview.news(before, o);
   if (aloud) byId('announcement').textContent = aloud;
+  if (before === null) showOverview(true);
   before = o;
   overview.show(o);
 }
 
+// The login form is in the section of the znodes, or stands alone if the server refuses the overview too.
+function showOverview(isShown) {
+  byId('overview').hidden = !isShown;
+  byId('sections').hidden = !isShown;
+  const parent = byId(isShown ? 'znodes' : 'main');
+  if (byId('login').parentElement !== parent) parent.append(byId('login'));
+}
+
 function tell(state, why) {
-  if (state === 'denied') {
+  if (state === 'denied' && credential !== null) {
     logOut();
     byId('login-error').textContent = why;
     return;
   }
+  if (state === 'denied') {
+    before = null;
+    overview.forget();
+    showOverview(false);
+  }
   const live = byId('live');
-  live.dataset.state = state;
-  live.textContent = STATES[state];
+  live.dataset.state = state === 'denied' ? 'waiting' : state;
+  live.textContent = STATES[live.dataset.state];
   if (state === 'broken') byId('announcement').textContent = 'The server does not answer.';
 }
 
-// Shows what the login of the moment may see.
-function arrange() {
-  const inside = credential !== null;
-  byId('overview').hidden = required && !inside;
-  byId('sections').hidden = required && !inside;
-  byId('browser').hidden = !inside;
-  byId('login').hidden = inside;
-  byId('log-out').hidden = !inside;
-  if (required && !inside) tell('waiting');
+// Follows the overview with the credential `wanted`, and hides the znodes.
+function use(wanted) {
+  credential = wanted;
+  stream?.abort();
+  stream = new AbortController();
+  follow(credential, stream.signal, show, tell);
+  znodes.close();
+  byId('browser').hidden = true;
+  byId('login').hidden = false;
+  byId('log-out').hidden = wanted === null;
 }
 
-async function logIn() {
+// Opens the znodes if the server admits `wanted`. A local administrator needs no credential.
+async function logIn(wanted, isFocused) {
   const error = byId('login-error');
   error.textContent = '';
-  const wanted = `digest ${byId('user').value}:${byId('password').value}`;
-  if (!/^[\x20-\x7e]+$/.test(wanted)) {
+  if (!/^[\x20-\x7e]*$/.test(wanted ?? '')) {
     error.textContent = 'User and password may only contain ASCII characters.';
     return;
   }
   try {
-    const response = await fetch('v1/znodes?path=%2F', { headers: headersOf(wanted), cache: 'no-store' });
-    // Where no login is required, 403 is the word of the ACL of the root, and not about who somebody is.
-    if (response.status === 401 || (required && response.status === 403)) {
-      error.textContent = await refusal(response);
+    // Without a path, every admitted caller gets status 400, whatever the ACLs.
+    const response = await fetch('v1/znodes', { headers: headersOf(wanted), cache: 'no-store' });
+    if (response.status === 401 || response.status === 403) {
+      if (wanted !== null) error.textContent = await refusal(response);
       return;
     }
   } catch (problem) {
     error.textContent = problem.message;
     return;
   }
-  credential = wanted;
+  if (wanted !== null) use(wanted);
   byId('login-form').reset();
-  arrange();
-  if (required) {
-    watch();
-    byId('main').focus();
-  }
-  znodes.open('/', !required);
+  byId('browser').hidden = false;
+  byId('login').hidden = true;
+  znodes.open('/', isFocused);
 }
 
 function logOut() {
-  credential = null;
-  znodes.close();
-  if (required) {
-    stream?.abort();
-    before = null;
-    overview.forget();
-  }
-  arrange();
+  use(null);
   byId('user').focus();
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{ConnectInfo, Query, State};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use serde::{Deserialize, Serialize};
@@ -15,9 +15,10 @@ use zk_wire::data::Stat;
 use zk_wire::data::perms::letters;
 
 use super::UiState;
-use crate::admin::access::Identities;
+use crate::admin::access::Caller;
 use crate::admin::failure::failure;
-use crate::net::client_port::{OmitReason, Znode, ZnodeError, read_znode};
+use crate::admin::socket_owner::Connection;
+use crate::net::client_port::{OmitReason, Znode, ZnodeError, read_znode, superuser_identities};
 
 /// Maximum number of child names per response.
 const NAMES_MAX: usize = 200;
@@ -114,8 +115,8 @@ struct ChildrenPage {
 /// Handles `GET /v1/znodes`: reads the znode through an in-process session that has the caller's identities.
 pub(in crate::admin) async fn get(
     State(shared): State<Arc<UiState>>,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
-    Extension(Identities(identities)): Extension<Identities>,
+    Extension(connection): Extension<Arc<Connection>>,
+    Extension(caller): Extension<Caller>,
     Query(asked): Query<ZnodeParams>,
 ) -> Response {
     if !shared.admin.core.published().status.serving {
@@ -127,7 +128,9 @@ pub(in crate::admin) async fn get(
         return failure(StatusCode::TOO_MANY_REQUESTS, why);
     };
     // Use the caller's IP address, not this server's, so that `ip` ACLs are checked against the caller.
-    let address = SocketAddr::new(from.ip().to_canonical(), 0);
+    let address = SocketAddr::new(connection.remote.ip().to_canonical(), 0);
+    let identities =
+        (caller.identities).unwrap_or_else(|| superuser_identities(&shared.admin.port));
     match read_znode(&shared.admin.port, address, identities, &asked.path).await {
         Ok(znode) => Json(page(asked, znode)).into_response(),
         Err(ZnodeError::Code(code)) => error_response(code),

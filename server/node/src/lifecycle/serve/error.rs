@@ -16,6 +16,9 @@ pub enum ServeError {
     /// The configuration is invalid, or does not match the identity stored in the data directory.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// A variable of another image asks for a setting that the configuration lacks.
+    #[error(transparent)]
+    Variable(#[from] quorate_drop_in::ContainerError),
     /// The data directory cannot be locked or recovered.
     #[error("{0}")]
     Storage(#[from] disk::OpenError),
@@ -66,6 +69,7 @@ impl ServeError {
     pub fn exit_code(&self) -> i32 {
         match self {
             Self::Config(e) => e.exit_code(),
+            Self::Variable(_) => exit_code::INVALID_INVOCATION,
             Self::Storage(e) => e.exit_code(),
             Self::ZooKeeperRuns(_) => exit_code::DATA_DIR,
             Self::AdminPort(_) => exit_code::ADMIN,

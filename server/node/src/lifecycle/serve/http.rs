@@ -27,11 +27,9 @@ async fn start_admin(state: &Arc<AdminContext>) -> Result<(), ServeError> {
     let Some(admin) = &context.settings.admin else {
         return Ok(());
     };
-    if !admin.trusts_loopback
-        && let Err(e) = token::write(&context.settings.data_dir, &state.token)
-    {
+    if let Err(e) = token::write(&context.settings.data_dir, &state.token) {
         warn!(
-            "cannot write the admin token to the data directory: {e}; local callers need a login"
+            "cannot write the admin token to the data directory: {e}; no caller can use it until the next start"
         );
     }
     let mut https = None;

@@ -86,7 +86,7 @@ pub async fn change_members(
 }
 
 /// Returns the `super` identity, plus a placeholder identity for each authentication scheme that the server enforces.
-pub(super) fn superuser_identities(port: &ClientPort) -> Vec<Id> {
+pub(crate) fn superuser_identities(port: &ClientPort) -> Vec<Id> {
     let required = port.context.settings.auth.enforced_schemes.iter();
     let required = required.map(|scheme| Id::new(scheme, "admin"));
     std::iter::once(Id::new("super", ""))
