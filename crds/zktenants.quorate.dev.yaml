@@ -27,7 +27,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
-    - description: Whether no other client can change the tenant's znodes or end its sessions
+    - description: >-
+        Whether only the tenant and its readers can use its znodes, and nobody can end
+        its sessions
       jsonPath: .status.conditions[?(@.type=='Isolated')].status
       name: Isolated
       type: string
@@ -84,7 +86,7 @@ spec:
                   acceptPreviousPasswords:
                     default: true
                     description: |-
-                      While this is true, up to three previous passwords stay valid. While it is false, only the current password can log
+                      While this is true, the password before the current one stays valid. While it is false, only the current password can log
                       in, so a new one locks out an application that has not restarted. Open connections keep their rights.
                     type: boolean
                   exclusive:
@@ -154,8 +156,8 @@ spec:
                 type: object
               readers:
                 description: >-
-                  Identities that may read the root znode. The application decides the ACLs of
-                  the znodes below it.
+                  Identities that may read the root znode, and the znodes below it whose own ACLs
+                  allow that.
                 items:
                   description: An identity that may read a tenant's root.
                   properties:

@@ -43,7 +43,7 @@ rbac:
 # Admission policies for migrations from a running ensemble. They refuse the pod of an old server whose vote has moved,
 # and the deletion of a ZkEnsemble in the middle of its migration. Without them, a switch does not begin. They also
 # refuse a deletion before a change to volumes.whenDeleted: Retain has taken effect, and warn of the deletion of a site
-# that has votes and of a site's load balancers without source ranges.
+# that has votes.
 migrationPolicy:
   enabled: true
 

@@ -47,7 +47,7 @@ restrict() {
     done
 }
 
-for node in /zookeeper/quota /zookeeper /; do
+for node in /zookeeper/quota /; do
     restrict "$node"
 done
 rm "$pending"

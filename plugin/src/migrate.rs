@@ -99,6 +99,10 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
                         "\n{}",
                         plan::retirement_steps(&old, servers, &status.services).join("\n")
                     );
+                    anstream::println!(
+                        "\nAny client can still close another's session. To prevent that: kubectl quorate protect-sessions {name} on -n {}",
+                        cluster.namespace
+                    );
                 }
                 return Ok(0);
             }

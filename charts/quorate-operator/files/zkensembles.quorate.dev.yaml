@@ -491,8 +491,8 @@ spec:
                       type: string
                     sourceRanges:
                       description: |-
-                        CIDR ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`. If empty, all sources are
-                        allowed.
+                        CIDR ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`. A new `LoadBalancer` needs
+                        them; `0.0.0.0/0` allows all.
                       items:
                         maxLength: 64
                         type: string
@@ -2877,7 +2877,7 @@ spec:
                       sourceRanges:
                         description: |-
                           CIDR ranges from which the load balancers accept connections: those of all members, including this site's pods
-                          and nodes. If empty, all sources are allowed.
+                          and nodes. A new `LoadBalancer` needs them; `0.0.0.0/0` allows all.
                         items:
                           maxLength: 64
                           type: string
@@ -3028,12 +3028,12 @@ spec:
                   protectRoot:
                     description: |-
                       Takes the permission ADMIN on `/` from `world:anyone` when a tenant is next reconciled. With that permission, any
-                      client can get access to the whole tree. Unsetting this field does not give it back.
+                      client can keep others from using `/`. Tenants do not depend on it. Unsetting this field does not give it back.
                     type: boolean
                   protectSessions:
                     description: |-
-                      Gives new sessions passwords that no client can compute, when a tenant is next reconciled. Apache's servers
-                      expire such sessions. Only `false` turns it off again.
+                      Whether new sessions get passwords that no client can compute. Apache's servers expire such sessions, so `true` waits
+                      during a migration. Without this field, a new ensemble protects them, and `kubectl quorate protect-sessions` changes that.
                     nullable: true
                     type: boolean
                 type: object
@@ -5812,6 +5812,25 @@ spec:
             stopped cannot be combined with site, because the other members may need these
             servers; remove it
           rule: "!has(self.spec.site) || !has(self.spec.stopped) || !self.spec.stopped"
+        - message: "a new LoadBalancer in listeners or site.podServices needs sourceRanges, because it is public on most clouds: list the ranges that may connect, or write 0.0.0.0/0 for all"
+          rule: >-
+            has(self.status) || (!(has(self.spec.site) && has(self.spec.site.podServices)
+            && (self.spec.site.podServices.type == 'LoadBalancer' &&
+            (!has(self.spec.site.podServices.sourceRanges) || size(self.spec.site.podServices.sourceRanges) == 0))) &&
+            (!has(self.spec.listeners) || !self.spec.listeners.exists(one, (one.type ==
+            'LoadBalancer' && (!has(one.sourceRanges) || size(one.sourceRanges) == 0)))))
+        - message: "a new LoadBalancer in listeners or site.podServices needs sourceRanges, because it is public on most clouds: list the ranges that may connect, or write 0.0.0.0/0 for all"
+          rule: >-
+            (!(has(self.spec.site) && has(self.spec.site.podServices) &&
+            (self.spec.site.podServices.type == 'LoadBalancer' &&
+            (!has(self.spec.site.podServices.sourceRanges) || size(self.spec.site.podServices.sourceRanges) == 0))) ||
+            (has(oldSelf.spec.site) && has(oldSelf.spec.site.podServices) && (oldSelf.spec.site.podServices.type
+            == 'LoadBalancer' && (!has(oldSelf.spec.site.podServices.sourceRanges) ||
+            size(oldSelf.spec.site.podServices.sourceRanges) == 0)))) && (!has(self.spec.listeners)
+            || self.spec.listeners.all(one, !(one.type == 'LoadBalancer' &&
+            (!has(one.sourceRanges) || size(one.sourceRanges) == 0)) || (has(oldSelf.spec.listeners) &&
+            oldSelf.spec.listeners.exists(old, old.name == one.name && (old.type == 'LoadBalancer'
+            && (!has(old.sourceRanges) || size(old.sourceRanges) == 0))))))
         - message: >-
             voters.replicas must be 1, 3, 5 or 7 without site, because an even number
             survives no more failures than the odd number below it; use 3 (survives one failure)

@@ -25,11 +25,12 @@
     <default_database>default</default_database>
     <mark_cache_size>5368709</mark_cache_size>
     <zookeeper>
-        <node index="1"><host>127.0.0.1</host><port from_env="SERVER_1"/></node>
-        <node index="2"><host>127.0.0.1</host><port from_env="SERVER_2"/></node>
-        <node index="3"><host>127.0.0.1</host><port from_env="SERVER_3"/></node>
+        <node index="1"><host from_env="HOST_1"/><port from_env="PORT_1"/></node>
+        <node index="2"><host from_env="HOST_2"/><port from_env="PORT_2"/></node>
+        <node index="3"><host from_env="HOST_3"/><port from_env="PORT_3"/></node>
         <zookeeper_load_balancing from_env="LOAD_BALANCING"/>
         <session_timeout_ms>10000</session_timeout_ms>
+        <identity from_env="IDENTITY"/>
         <root>/clickhouse</root>
     </zookeeper>
     <macros>

@@ -195,3 +195,50 @@ fn bad_variables_stop_the_start_without_showing_their_values() {
         );
     }
 }
+
+/// The server's own tests start from these files.
+#[test]
+fn default_configs_match_their_recorded_text() {
+    let port = "ZOOKEEPER_CLIENT_PORT=2181";
+    for (flavor, pairs, expected) in [
+        (Official, "", include_str!("tests/official.cfg")),
+        (Bitnami, "", include_str!("tests/bitnami.cfg")),
+        (Confluent, port, include_str!("tests/confluent.cfg")),
+    ] {
+        let lines = translate(flavor, pairs).unwrap().0.lines;
+        assert_eq!(lines.join("\n") + "\n", expected);
+    }
+}
+
+#[test]
+fn variable_that_restricts_access_or_names_members_prevents_startup_unless_the_settings_have_its_key()
+ {
+    let dir = tempfile::tempdir().unwrap();
+    let plain = load(Official, "", dir.path());
+    let members = "ZOO_SERVERS=server.1=a:2888:3888;2181 server.2=b:2888:3888;2181";
+    for (pair, is_refused) in [
+        (members, true),
+        ("ZOOKEEPER_SERVERS=a:2888:3888;b:2888:3888", true),
+        ("ZOO_SERVERS=a:2181,b:2181", false),
+        ("ZOO_ENABLE_AUTH=yes", true),
+        ("ZOO_ENABLE_AUTH=no", false),
+        ("ZOO_TLS_CLIENT_ENABLE=true", true),
+        ("ZOO_CFG_EXTRA=sessionRequireClientSASLAuth=true", true),
+        ("ZOO_CFG_EXTRA=snapCount=5", false),
+        ("ZOOKEEPER_SSL_CLIENT_AUTH=need", true),
+        ("ZOOKEEPER_TICK_TIME=2000", false),
+        ("ZOO_ADMINSERVER_ENABLED=true", false),
+    ] {
+        let (name, value) = pair.split_once('=').unwrap();
+        let variables = Variables::new([(name.to_owned(), value.to_owned())]);
+        let refusal = unapplied::check(variables, &plain).err();
+        assert_eq!(refusal.is_some(), is_refused, "{pair}: {refusal:?}");
+        assert!(refusal.is_none_or(|error| error.to_string().starts_with(name)));
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let pairs = format!("{members}|ZOO_MY_ID=1|ZOO_ADMINSERVER_ENABLED=false");
+    let applied = load(Official, &pairs, dir.path());
+    let pairs = pairs.split('|').filter_map(|pair| pair.split_once('='));
+    let variables = Variables::new(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    unapplied::check(variables, &applied).unwrap();
+}

@@ -411,7 +411,9 @@ impl World {
         let mut script = vec![Request::Sync {
             path: Some("/w".into()),
         }];
-        for path in self.cx.checks.oracle.paths() {
+        // Clients cannot read the session key. They check it whenever they resume a session.
+        let paths = self.cx.checks.oracle.paths().into_iter();
+        for path in paths.filter(|path| !path.starts_with(zk_wire::tenant::REGISTRY_PATH)) {
             script.push(Request::GetData {
                 path: path.clone(),
                 watch: false,

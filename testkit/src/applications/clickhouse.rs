@@ -1,7 +1,7 @@
 //! Runs a ClickHouse server that replicates its tables through an ensemble of three servers.
 
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -51,6 +51,21 @@ impl Replica {
     /// # Errors
     /// Fails if ClickHouse cannot be installed or started.
     pub fn start(&mut self, directory: &Path, servers: &[u16]) -> Result<()> {
+        let on_loopback = |port: &u16| (Ipv4Addr::LOCALHOST, *port).into();
+        let servers: Vec<SocketAddr> = servers.iter().map(on_loopback).collect();
+        self.start_as(directory, &servers, "")
+    }
+
+    /// Like [`Replica::start`], with the servers' addresses and the digest login `USER:PASSWORD`.
+    ///
+    /// # Errors
+    /// As [`Replica::start`].
+    pub fn start_as(
+        &mut self,
+        directory: &Path,
+        servers: &[SocketAddr],
+        login: &str,
+    ) -> Result<()> {
         let [data, temporary] = ["data/", "temporary/"].map(|name| directory.join(name));
         fs::create_dir_all(&data)?;
         fs::create_dir_all(&temporary)?;
@@ -72,13 +87,15 @@ impl Replica {
             .env("USERS", sources.join("users.xml"))
             .env("DATA", data)
             .env("TEMPORARY", temporary)
+            .env("IDENTITY", login)
             .env("REPLICA", self.name)
             .env("LOAD_BALANCING", self.load_balancing)
             .env("HTTP_PORT", self.http.to_string())
             .env("TCP_PORT", self.tcp.to_string())
             .env("REPLICATION_PORT", self.replication.to_string());
-        for (number, port) in (1..).zip(servers) {
-            command.env(format!("SERVER_{number}"), port.to_string());
+        for (number, server) in (1..).zip(servers) {
+            command.env(format!("HOST_{number}"), server.ip().to_string());
+            command.env(format!("PORT_{number}"), server.port().to_string());
         }
         let log = directory.join("log");
         self.process = Some(Process::start(&mut command, &log)?);

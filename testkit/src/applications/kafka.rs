@@ -20,8 +20,6 @@ const MESSAGES: &str = "1000";
 pub struct Broker {
     /// Further options of the broker's JVM.
     pub java_options: Vec<String>,
-    /// Settings that override the broker's properties file, as `KEY=VALUE`.
-    pub overrides: Vec<String>,
     process: Option<Process>,
     jars: PathBuf,
     directory: PathBuf,
@@ -37,7 +35,6 @@ impl Broker {
     pub fn configured(progress: &Progress, servers: &str, directory: &Path) -> Result<Self> {
         let broker = Self {
             java_options: Vec::new(),
-            overrides: Vec::new(),
             process: None,
             jars: jars(progress, "kafka")?,
             directory: directory.to_owned(),
@@ -96,11 +93,6 @@ impl Broker {
             .args(&self.java_options)
             .arg("kafka.Kafka")
             .arg(self.settings());
-        command.args(
-            self.overrides
-                .iter()
-                .flat_map(|setting| ["--override", setting]),
-        );
         let broker = self
             .process
             .insert(Process::start(&mut command, &self.log())?);

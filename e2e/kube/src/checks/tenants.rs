@@ -9,10 +9,11 @@ use anyhow::{Result, ensure};
 use quorate_testkit::peers::client::{NO_AUTH, NO_NODE};
 use serde_json::json;
 
-pub(super) use self::applications::solr_and_kafka_share_an_ensemble;
+pub(super) use self::applications::applications_share_an_ensemble;
 pub(super) use self::neighbours::Neighbours;
 use self::tenant::{Tenant, ensure_refused};
 pub(super) use self::upgrade::released_tenants_keep_working;
+use super::plugin::plugin;
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::ownership::TENANT_CRD;
 use crate::{OPERATOR_NAMESPACE, connect};
@@ -21,11 +22,6 @@ pub(super) fn life_cycle(context: &CheckContext<'_>) -> Result<String> {
     context.in_namespace("landlord", |owner| {
         let mut wanted = manifest();
         super::validation::set(&mut wanted, "/spec/voters/replicas", json!(1))?;
-        super::validation::set(
-            &mut wanted,
-            "/spec/tls",
-            json!({"peer": {"mode": "Require"}}),
-        )?;
         owner.apply_ready(&wanted)?;
         let pods = owner.zke.instances()?;
         context.in_namespace("guest", |guest| {
@@ -40,13 +36,9 @@ pub(super) fn life_cycle(context: &CheckContext<'_>) -> Result<String> {
             app.wait("Ready", "EnsembleNotFound")?;
             owner
                 .zke
-                .patch(&json!({"tenants": {"namespaces": [app.namespace], "protectRoot": true}}))?;
-            app.wait("Isolated", "SessionsOpen")?;
-            owner
-                .zke
-                .patch(&json!({"tenants": {"protectSessions": true}}))?;
-            app.patch(&json!({"quota": {"nodes": 100}}))?;
+                .patch(&json!({"tenants": {"namespaces": [app.namespace]}}))?;
             app.wait("Isolated", "AclsSet")?;
+            switch_session_protection(&app)?;
             let nested = Tenant {
                 name: "nested",
                 ..app
@@ -90,8 +82,20 @@ pub(super) fn with_quota(
     outcome
 }
 
+/// Turns the protection of sessions off in the spec, and on again with the plugin.
+fn switch_session_protection(app: &Tenant<'_>) -> Result<()> {
+    let zke = &app.owner.zke;
+    zke.patch(&json!({"tenants": {"protectSessions": false}}))?;
+    app.wait("Isolated", "SessionsOpen")?;
+    zke.patch(&json!({"tenants": {"protectSessions": null}}))?;
+    zke.wait_ready(app.owner.progress, READY_LIMIT)?;
+    plugin(app.owner, &["protect-sessions", zke.name, "on"])?;
+    app.patch(&json!({"quota": {"nodes": 100}}))?;
+    app.wait("Isolated", "AclsSet").map(drop)
+}
+
 fn rotate(app: &Tenant<'_>) -> Result<()> {
-    app.client()?.create_private("/apps/a/data")?;
+    app.client()?.create("/apps/a/data", b"", 0)?;
     ensure_refused(
         connect::client(app.owner.zke.client_address()?)?.get("/apps/a/data", false),
         NO_AUTH,
@@ -148,7 +152,7 @@ pub(super) fn crd_is_installed_late(context: &CheckContext<'_>) -> Result<String
         name: "late",
     };
     late.apply(json!({"root": "/late", "whenDeleted": "Delete"}))?;
-    late.wait("Isolated", "NoLogin")?;
+    late.wait("Isolated", "RootOpen")?;
     context.zke.run(&["delete", TENANT_CRD, "late"])?;
     Ok(
         "the ensemble was reconciled without the CRD, and a tenant after its installation"

@@ -56,44 +56,7 @@ fn rendered_zoo_cfg_matches_the_expected_text() {
     ensemble
         .config
         .insert("tickTime".to_owned(), "1000".to_owned());
-    let expected = "\
-# Written by the Quorate operator; changes here are undone.
-4lw.commands.whitelist=ruok,srvr,stat,mntr,conf,isro
-admin.serverPort=8080
-autopurge.purgeInterval=1
-autopurge.snapRetainCount=3
-dataDir=/data
-db.autocreate=false
-electionPortBindRetry=0
-fips-mode=false
-initLimit=10
-maxClientCnxns=200
-portUnification=false
-quorate.ensembleId=uid-of-demo
-quorate.members.file=/data/members
-quorate.operatorDigest=DIGEST
-quorate.settings.revision=REVISION
-quorumListenOnAllIPs=true
-reconfigEnabled=true
-ssl.quorum.clientAuth=need
-ssl.quorum.clientHostnameVerification=false
-ssl.quorum.hostnameVerification=true
-ssl.quorum.keyStore.location=/quorate-auth/peer-key
-ssl.quorum.trustStore.location=/quorate-auth/peer-ca
-sslQuorum=true
-sslQuorumReloadCertFiles=true
-standaloneEnabled=false
-syncLimit=5
-tickTime=1000
-zookeeper.quorate.zone.2=rack-7
-quorate.zone.1=zone-1
-quorate.zone.3=zone-3
-clientPort=2181
-quorate.members.version=200000007
-server.1=demo-voter-0.demo-peers.default.svc.cluster.local:2888:3888:participant
-server.2=demo-voter-1.demo-peers.default.svc.cluster.local:2888:3888:participant
-server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
-";
+    let expected = include_str!("zoo.cfg");
     let said = ("zookeeper.quorate.zone.2", "rack-7");
     ensemble.config.insert(said.0.to_owned(), said.1.to_owned());
     let observed = healthy(&ensemble, 1);

@@ -14,7 +14,7 @@ use crate::config::AuthSettings;
 use crate::db::{Change, Database, Node, is_site_registry, is_tenant_registry};
 
 /// The parent of the znodes that the servers keep.
-const RESERVED: &str = "/zookeeper";
+pub(crate) const RESERVED: &str = "/zookeeper";
 
 /// Whether only a superuser may create, change or delete the znode at `path`.
 pub(crate) fn is_reserved(path: &str) -> bool {

@@ -116,6 +116,8 @@ pub(crate) struct Cluster {
     pub(crate) reconfig: ReconfigSettings,
     /// Session settings for members that start later.
     pub(crate) sessions: SessionModes,
+    /// Whether the first leader creates a session key, as a real server does.
+    pub(crate) protects_sessions: bool,
     /// Settings for container nodes, TTL nodes and quotas, for members that start later.
     pub(crate) kinds: NodeSettings,
     pub(crate) auth: AuthSettings,
@@ -199,6 +201,7 @@ impl Cluster {
             admits_unlisted: true,
             reconfig: ReconfigSettings::default(),
             sessions: SessionModes::default(),
+            protects_sessions: false,
             kinds: NodeSettings::default(),
             auth: AuthSettings::default(),
             wants_read_only: false,
@@ -258,6 +261,8 @@ impl Cluster {
             heartbeat_timeout_ms: self.heartbeat_timeout_ms,
             auth: self.auth.clone(),
             session_modes: self.sessions,
+            session_secret: (self.protects_sessions && !self.like_apache.contains(&sid.0))
+                .then_some(zk_core::config::SessionSecret([sid.0 as u8; _])),
             node_settings: self.kinds,
             roll_over_at: self.roll_over_at,
             observer_masters: self.observer_masters,

@@ -47,6 +47,7 @@ mod role_changes;
 mod scenarios;
 mod scripted;
 mod segments;
+mod session_key;
 mod session_moves;
 mod sessions;
 mod shared_reads;

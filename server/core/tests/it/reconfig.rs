@@ -69,6 +69,20 @@ pub(crate) fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     answers.first().expect("an answer").1
 }
 
+#[test]
+fn skipped_acls_do_not_let_a_client_change_the_members_if_that_needs_a_super_user() {
+    let mut c = Cluster::new(&lines(&[1, 2, 3]));
+    (c.auth.skip_acl, c.reconfig.needs_super) = (true, true);
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    let disabled = zk_wire::client::ErrorCode::ReconfigDisabled.to_wire();
+    assert_eq!(ask(&mut c, 1, change(None, Some("2"), -1)), disabled);
+    c.proven = vec![zk_wire::Id::new("super", "")];
+    assert_eq!(ask(&mut c, 1, change(None, Some("2"), -1)), 0);
+}
+
 fn members(c: &Cluster, sid: i64) -> Vec<i64> {
     config(c, sid).servers.keys().map(|sid| sid.0).collect()
 }

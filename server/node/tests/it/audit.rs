@@ -62,25 +62,26 @@ fn admin_port_audits_privileged_requests_and_failed_logins() {
     let mut server = Server::start(&config(dir.path(), &file));
     server.wait_serving();
     let login = "Authorization: digest me:secret";
+    let (remote, remote_login) = ("Via: proxy", &format!("Via: proxy\r\n{login}"));
     for (method, path, header, status) in [
         ("POST", "/v1/log/level?level=info", "Accept: */*", 200),
         ("POST", "/v1/leader/transfer", login, 409),
-        ("GET", "/commands/snap?streaming=false", login, 403),
+        ("GET", "/commands/snap?streaming=false", remote_login, 403),
         (
             "GET",
             "/commands/snap?streaming=false",
             "Authorization: digest super:pw",
             200,
         ),
-        ("GET", "/commands/snap", "Accept: */*", 401),
+        ("GET", "/commands/snap", remote, 401),
         (
             "GET",
             "/v1/znodes?path=/",
-            "Authorization: nosuch me:s",
+            "Via: proxy\r\nAuthorization: nosuch me:s",
             401,
         ),
         ("GET", "/v1/znodes?path=/", login, 200),
-        ("GET", "/v1/znodes?path=/", "Accept: */*", 401),
+        ("GET", "/v1/znodes?path=/", remote, 401),
         ("GET", "/metrics", "Accept: */*", 200),
     ] {
         let answer = ask(&server.admin, method, path, header);

@@ -53,9 +53,9 @@ fn write(server: &Server, names: std::ops::Range<u32>) {
     assert_eq!(client.call(&Request::CloseSession).unwrap().error, 0);
 }
 
-/// Waits until the status reports `txns` applied transactions, and returns it. The status may lag behind the replies.
+/// Waits until the status reports `txns` applied transactions after the creation of the session key, and returns it. The status may lag behind the replies.
 fn status_at(server: &Server, txns: u32) -> Value {
-    let zxid = format!("0x{txns:x}");
+    let zxid = format!("0x{:x}", txns + 1);
     wait_for("a status with all transactions", || {
         server
             .status()
@@ -280,7 +280,7 @@ fn restarted_backup_agent_reports_backup_age_while_server_is_down() {
         page["error"].is_string() && page["provenAt"].is_string(),
         "{page}"
     );
-    assert_eq!(page["archivedZxid"], "0x3");
+    assert_eq!(page["archivedZxid"], "0x4");
     assert_eq!(page["archivedAt"], Value::Null);
 }
 
@@ -322,7 +322,7 @@ fn backup_history_lists_deletes_and_restore_before_delete_recovers_subtree() {
         &["--before-delete", "/app"],
     );
     assert!(
-        said.contains("3 nodes in all") && said.contains("\n7 nodes;"),
+        said.contains("3 nodes in all") && said.contains("\n11 nodes;"),
         "{said}"
     );
 }
@@ -338,10 +338,10 @@ fn non_streaming_snapshot_is_on_disk_when_response_arrives() {
         "Authorization: digest super:pw",
     );
     let answer = ask(&server.admin, "GET", path, who);
-    let file = dir.path().join("data/version-2/snapshot.4");
+    let file = dir.path().join("data/version-2/snapshot.5");
     let size = format!("snapshot_size: {}\r\n", file.metadata().unwrap().len());
     assert!(
-        answer.contains("last_zxid: 0x4\r\n") && answer.contains(&size),
+        answer.contains("last_zxid: 0x5\r\n") && answer.contains(&size),
         "{answer}"
     );
     let said = restore(file.to_str().unwrap(), &dir.path().join("copy"), &[]);

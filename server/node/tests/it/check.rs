@@ -83,7 +83,7 @@ fn check_blocks_on_a_log_without_a_snapshot_until_its_advice_is_followed() {
     write_config(dir.path(), client, admin, "snapshot.trust.empty=true");
     let (passes, said) = check(dir.path());
     assert!(
-        passes && said.contains(" znodes, up to transaction 0x2"),
+        passes && said.contains(" znodes, up to transaction 0x3"),
         "{said}"
     );
 }

@@ -516,11 +516,14 @@ fn no_password_is_shown_anywhere() {
         why.contains("jaas.conf").then_some(())
     });
 
+    let token = std::fs::read_to_string(config.with_file_name("data").join("admin.token")).unwrap();
+    let login = format!("Authorization: Bearer {}", token.trim());
+    let as_administrator = |path: &str| crate::process::ask(&server.admin, "GET", path, &login);
     for path in PAGES {
-        assert_no_password(path, &page(&server.admin, path));
+        assert_no_password(path, &as_administrator(path));
     }
     for command in COMMANDS {
-        let answer = page(&server.admin, &format!("/commands/{command}"));
+        let answer = as_administrator(&format!("/commands/{command}"));
         assert!(answer.starts_with("HTTP/1.1 200 "), "{command}: {answer}");
         assert_no_password(command, &answer);
     }

@@ -107,7 +107,17 @@ fn ensemble_prints_web_ui_urls_and_labels_each_log_line_with_server_id() {
     let admin = sandbox.port + ADMIN_OFFSET;
     let second = format!("http://127.0.0.1:{}/ui", admin + 1);
     wait_for_table(&format!("127.0.0.1:{admin}"), &second);
-    assert_eq!(dev.printed("The page of server 2 is ", "\n"), second);
+    let link = dev.printed("The page of server 2 is ", "\n");
+    let (page, token) = link.split_once("#token=").unwrap();
+    assert_eq!(page, second);
+    let login = format!("Via: proxy\r\nAuthorization: Bearer {token}");
+    let znode = crate::process::ask(
+        &format!("127.0.0.1:{}", admin + 1),
+        "GET",
+        "/v1/znodes?path=/",
+        &login,
+    );
+    assert!(znode.starts_with("HTTP/1.1 200"), "{znode}");
     let log = dev.log();
     let counts = ["server 1 | ", "server 2 | "]
         .map(|label| log.lines().filter(|line| line.starts_with(label)).count());

@@ -38,7 +38,7 @@ impl Production {
             assert_eq!(client.call(&request).unwrap().error, 0);
         }
         wait_for("the last transaction in the status", || {
-            server.status().filter(|page| page["zxidApplied"] == "0x5")
+            server.status().filter(|page| page["zxidApplied"] == "0x6")
         });
         Self { server, dir }
     }
@@ -104,7 +104,7 @@ fn restore_drill_leaves_backup_unchanged_and_fails_on_corrupt_backup() {
     let (code, text) = production.finish(&mut production.drill(&url));
     assert_eq!(code, 0, "{text}");
     for part in [
-        "recovery point: 0x5, ",
+        "recovery point: 0x6, ",
         "\nrecovery time: ",
         "\nchecked: 6 nodes, the digest ",
         "\nthe drill passed\n",
@@ -148,7 +148,7 @@ fn restore_drill_with_keep_serves_writable_copy_without_changing_source_server()
         Some(fs::read_to_string(&report).unwrap()).filter(|text| text.contains(&address))
     });
     assert!(
-        text.starts_with("recovery point: 0x5, written at "),
+        text.starts_with("recovery point: 0x6, written at "),
         "{text}"
     );
 
@@ -156,7 +156,7 @@ fn restore_drill_with_keep_serves_writable_copy_without_changing_source_server()
     assert_eq!(client.get("/orders").unwrap().unwrap(), &b"some data"[..]);
     assert_eq!(client.create("/orders/test", b"", 0).unwrap().error, 0);
     assert_ne!(client.create("/no", b"", 0).unwrap().error, 0, "ACLs apply");
-    assert_eq!(production.server.status().unwrap()["zxidLogged"], "0x5");
+    assert_eq!(production.server.status().unwrap()["zxidLogged"], "0x6");
     assert!(!audit.exists());
 
     kill_process(Pid::from_child(&kept.0), Signal::TERM).unwrap();
@@ -172,7 +172,7 @@ fn restore_drill_exits_with_1_if_port_is_in_use_or_source_data_is_missing() {
     let (code, text) = production.finish(production.drill("data").args(["--port", port]));
     assert_eq!(code, 1, "{text}");
     assert!(text.contains("cannot listen on 127.0.0.1:"), "{text}");
-    assert_eq!(production.server.status().unwrap()["zxidLogged"], "0x5");
+    assert_eq!(production.server.status().unwrap()["zxidLogged"], "0x6");
     let (code, text) = production.finish(&mut production.drill("nowhere"));
     assert_eq!(code, 1, "{text}");
     assert!(text.contains("nowhere"), "{text}");
@@ -192,7 +192,7 @@ fn directory_without_its_newest_log_fails_a_drill_and_is_restored_only_up_to_a_n
         assert_eq!(client.create(path, b"", 0).unwrap().error, 0);
         assert!(server.terminate().success());
     }
-    fs::remove_file(dir.path().join("data/version-2/log.3")).unwrap();
+    fs::remove_file(dir.path().join("data/version-2/log.4")).unwrap();
     let run = |arguments: &str| {
         let mut command = quorate();
         command.current_dir(dir.path()).args(arguments.split(' '));
@@ -205,9 +205,9 @@ fn directory_without_its_newest_log_fails_a_drill_and_is_restored_only_up_to_a_n
     for arguments in ["drill data", "restore data --to new"] {
         let (passes, text) = run(arguments);
         assert!(!passes && text.contains("(2 more)"), "{text}");
-        assert!(text.contains("with --zxid 0x2"), "{text}");
+        assert!(text.contains("with --zxid 0x3"), "{text}");
     }
-    let (passes, text) = run("restore data --to new --zxid 0x2");
+    let (passes, text) = run("restore data --to new --zxid 0x3");
     assert!(
         passes && text.contains("transactions are missing"),
         "{text}"

@@ -45,7 +45,7 @@ fn log_corruption_is_reported_and_repaired_only_in_copy() {
     let (code, out, errors) = inspect(&["log"], &log);
     assert_eq!(code, 0, "{errors}");
     assert!(out.contains(" create /n9,some data,"), "{out}");
-    assert!(out.ends_with("EOF reached after 11 txns.\n"), "{out}");
+    assert!(out.ends_with("EOF reached after 12 txns.\n"), "{out}");
 
     let mut raw = fs::read(&log).unwrap();
     let at = raw.windows(9).position(|w| w == b"some data").unwrap();
@@ -89,7 +89,7 @@ fn log_corruption_is_reported_and_repaired_only_in_copy() {
     let (code, _, errors) = inspect(&["data-dir"], &data);
     assert_eq!(code, 1);
     assert!(
-        errors.contains("after 0x2 the digest of the tree is"),
+        errors.contains("after 0x3 the digest of the tree is"),
         "{errors}"
     );
 }

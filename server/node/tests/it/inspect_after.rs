@@ -54,9 +54,9 @@ fn inspect_log_after_zxid_prints_only_later_transactions_and_fails_if_some_are_m
 
     fs::remove_file(data.join("version-2/log.1")).unwrap();
     let (code, later, errors) = after("0x3", &data);
-    assert_eq!((code, &later[..]), (1, &all[5..]));
+    assert_eq!((code, &later[..]), (1, &all[6..]));
     assert!(errors.contains("do not reach back to 0x3"), "{errors}");
-    assert_eq!(after("0x5", &data), (0, later, String::new()));
+    assert_eq!(after("0x6", &data), (0, later, String::new()));
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn log_is_complete_across_a_restart_of_the_ensemble() {
 fn a_missing_file_between_two_logs_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let data = three_logs(dir.path());
-    fs::remove_file(data.join("version-2/log.6")).unwrap();
+    fs::remove_file(data.join("version-2/log.7")).unwrap();
     let (code, _, errors) = after("0x3", &data);
     assert_eq!(code, 1);
     assert!(errors.contains("between them are missing"), "{errors}");
-    assert_eq!(after("0xc", &data).0, 0, "the gap is before this zxid");
+    assert_eq!(after("0xd", &data).0, 0, "the gap is before this zxid");
     let (code, _, errors) = after("soon", &data);
     assert_eq!(code, 2, "{errors}");
 }

@@ -81,10 +81,10 @@ fn a_single_server_with_a_shortened_log_starts_only_after_the_loss_is_accepted()
         );
         server.kill();
     }
-    std::fs::remove_file(data_dir(&config).join("version-2/log.3")).unwrap();
+    std::fs::remove_file(data_dir(&config).join("version-2/log.4")).unwrap();
     let said = String::from_utf8(run_refused(&config, &[]).stderr).unwrap();
     assert!(
-        said.contains("were on disk up to 0x4") && said.contains("accept-loss"),
+        said.contains("were on disk up to 0x5") && said.contains("accept-loss"),
         "{said}"
     );
     let inspected = quorate()
@@ -267,7 +267,6 @@ fn founders_of_an_unused_ensemble_take_the_old_data_once_their_files_are_moved_a
     for (founder, config) in founders.into_iter().zip(&configs[1..]) {
         founder.kill();
         std::fs::rename(files(config), config.with_file_name("away")).unwrap();
-        std::fs::remove_file(data_dir(config).join("initialize")).unwrap();
     }
     let mut servers = [Server::start(&configs[1]), Server::start(&configs[2]), old];
     assert!(servers.iter_mut().all(|server| has(server, "/kept")));

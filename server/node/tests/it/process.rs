@@ -7,7 +7,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use quorate_testkit::peers::{self, config, four_letter, ports};
-use rustix::process::Signal;
+use rustix::process::{Signal, Uid, geteuid};
 use serde_json::Value;
 
 /// The timeout of every wait in these tests. Only a failing test reaches it.
@@ -73,6 +73,15 @@ pub(crate) fn ask(address: &str, method: &str, path: &str, header: &str) -> Stri
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     answer
+}
+
+/// Runs `work` on a thread of the account `nobody`. Returns `None` unless the tests run as root.
+pub(crate) fn as_nobody<T: Send>(work: impl FnOnce() -> T + Send) -> Option<T> {
+    let switch = || {
+        rustix::thread::set_thread_uid(Uid::from_raw(65534)).unwrap();
+        work()
+    };
+    (geteuid().is_root()).then(|| std::thread::scope(|scope| scope.spawn(switch).join().unwrap()))
 }
 
 /// Returns the value of an integer metric. `name` includes the labels, if any.

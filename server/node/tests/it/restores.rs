@@ -94,7 +94,7 @@ fn an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart() {
     for (path, flags) in [("/new", 0), ("/lock", 1)] {
         assert_eq!(client.create(path, b"", flags).unwrap().error, 0);
     }
-    upload(&server, &snapshot, 200, "\"last_zxid\" : 2,");
+    upload(&server, &snapshot, 200, "\"last_zxid\" : 3,");
     assert_eq!(client.get("/lock").unwrap(), Ok(Bytes::new()));
     upload(&server, b"", 429, "Rate limit exceeded");
     assert_eq!(metric(&server, "restore_rate_limited_count"), 1);

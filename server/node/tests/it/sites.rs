@@ -231,7 +231,7 @@ fn site_registry_znode_accepts_only_version_checked_admin_updates_and_no_client_
     for (request, refusal) in [
         (set, ErrorCode::NoAuth),
         (delete(format!("{REGISTRY_NODE}/pin")), ErrorCode::NoAuth),
-        (delete(REGISTRY_NODE.into()), ErrorCode::NotEmpty),
+        (delete(REGISTRY_NODE.into()), ErrorCode::NoAuth),
     ] {
         assert_eq!(
             client.call(&request).unwrap().error,

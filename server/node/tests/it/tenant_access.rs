@@ -9,11 +9,13 @@ use quorate_testkit::peers::Client;
 use zk_wire::client::ConnectResponse;
 use zk_wire::client::connect::session_password;
 
-use crate::process::{Server, TIMEOUT, quorate, standalone, word};
+use crate::process::{Server, TIMEOUT, as_nobody, quorate, standalone, word};
 use crate::tenants::{anonymous, password_login, provision};
 
 const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n4lw.commands.whitelist=*\nquorate.admin.trustLoopback=true\n\
     DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
+
+const FORWARDED: &str = "X-Forwarded-For: 192.0.2.1\r\n";
 
 const PRIVATE: &str = "a-private-value";
 
@@ -55,8 +57,8 @@ fn letter(is_answered: bool, answer: &str) -> char {
     }
 }
 
-/// Sends a request as a proxy would, so that loopback is not trusted.
-fn request(server: &Server, route: &str, caller: Option<&str>) -> char {
+/// Sends a request with the header line `via`.
+fn request(server: &Server, route: &str, via: &str, caller: Option<&str>) -> char {
     let route = route
         .replace("{file}", "page.css")
         .replace("{command}", "nosuch");
@@ -65,8 +67,7 @@ fn request(server: &Server, route: &str, caller: Option<&str>) -> char {
     });
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let headers =
-        format!("Host: localhost\r\nX-Forwarded-For: 192.0.2.1\r\nConnection: close\r\n{login}");
+    let headers = format!("Host: localhost\r\n{via}Connection: close\r\n{login}");
     write!(stream, "{route}?path=/solr/data HTTP/1.1\r\n{headers}\r\n").unwrap();
     let mut answer = Vec::new();
     let limit = if route.ends_with("/stream") {
@@ -87,14 +88,21 @@ fn only_the_current_password_and_an_administrator_reach_a_tenants_data_on_any_po
     for route in ROUTES {
         let expected = match route.access {
             Access::Anybody | Access::Status => "yyyyy",
-            Access::Znodes => "---DD",
+            // Behind a proxy, it is unknown whether the caller can reach the client port, which listens on loopback.
+            Access::Znodes => "----D",
             _ if route.path() == "/commands/snapshot" => "----D",
             Access::Details | Access::Administrator => "----y",
         };
         let route = format!("{} {}", route.method, route.path());
-        let letters = CALLERS.map(|caller| request(&server, &route, caller));
+        let letters = CALLERS.map(|caller| request(&server, &route, FORWARDED, caller));
         assert_eq!(String::from_iter(letters), expected, "{route}");
     }
+
+    let direct = as_nobody(|| CALLERS.map(|caller| request(&server, "GET /v1/znodes", "", caller)));
+    assert!(
+        direct.is_none_or(|letters| String::from_iter(letters) == "---DD"),
+        "{direct:?}"
+    );
 
     let on_client_port = |attempt: fn(&mut Client) -> char| -> String {
         let result =

@@ -18,7 +18,7 @@ use crate::process::{Server, quorate, standalone, wait_for};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// The operator's digest also enables the scheme `sasl`.
-const SETTINGS: &str =
+pub(crate) const SETTINGS: &str =
     "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\nquorate.admin.trustLoopback=true\n";
 
 pub(crate) fn password_login(
@@ -86,13 +86,18 @@ pub(crate) fn anonymous(server: &Server) -> Client {
     Client::connect(server.client.parse().unwrap(), LIMIT).unwrap()
 }
 
-fn log_in(server: &Server, name: &str, scheme: &str, password: &str) -> Result<Client, Failure> {
+pub(crate) fn log_in(
+    server: &Server,
+    name: &str,
+    scheme: &str,
+    password: &str,
+) -> Result<Client, Failure> {
     let mut client = anonymous(server);
     client.log_in(scheme, &user_name(&format!("shop/{name}")), password)?;
     Ok(client)
 }
 
-fn code<T>(result: Result<T, Failure>) -> Option<i32> {
+pub(crate) fn code<T>(result: Result<T, Failure>) -> Option<i32> {
     result.err().and_then(|failure| failure.code())
 }
 

@@ -69,7 +69,8 @@ pub(super) fn run() -> io::Result<()> {
     start()?;
     println!(
         "{SERVICE} was started as the user quorate, with {NEW_CONF}/zoo.cfg and the data in {}.\n\
-         Once `quorate status` shows that it serves, you can remove ZooKeeper's packages and Java.",
+         Once `quorate status` shows that it serves, you can remove ZooKeeper's packages and Java.\n\
+         When no server is ZooKeeper any more, run `sudo quorate protect-sessions on`, so that no client can close another's session.",
         load(NEW_CONF)?.data_dir.display()
     );
     Ok(())

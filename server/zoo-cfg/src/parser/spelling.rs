@@ -67,7 +67,11 @@ pub(super) fn correct_critical_case(name: &str) -> Option<String> {
 /// of such keys, or is a misspelling of one.
 pub(super) fn remedy_for_critical(name: &str) -> Option<String> {
     const GROUPS: [&str; 4] = ["ssl.", "quorum.auth.", "enforce.auth.", "authprovider"];
-    let meant = correct_case(name).or_else(|| closest(name).map(str::to_owned));
+    let numbered = name
+        .rsplit_once('.')
+        .filter(|(_, id)| id.parse::<u64>().is_ok());
+    let general = numbered.map_or_else(|| name.to_owned(), |(group, _)| format!("{group}.N"));
+    let meant = correct_case(name).or_else(|| closest(&general).map(str::to_owned));
     let is_in_group = GROUPS
         .iter()
         .any(|group| name.to_ascii_lowercase().contains(group));

@@ -1,10 +1,11 @@
-//! Runs Solr with a digest login and Kafka with SASL on one ensemble. Both get their settings only from their tenants'
-//! Secrets.
+//! Runs Solr and ClickHouse with digest logins and Kafka with SASL on one ensemble with default settings. Each gets only its
+//! connect string and its login, from its tenant's Secret.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::applications::clickhouse::{ROOT, Replica};
 use quorate_testkit::applications::kafka::Broker;
 use quorate_testkit::applications::{jars, solr};
 use quorate_testkit::peers::Client;
@@ -12,18 +13,14 @@ use quorate_testkit::peers::client::{NO_AUTH, NO_NODE, QUOTA_EXCEEDED};
 use serde_json::{Value, json};
 
 use super::tenant::{Binding, Tenant, ensure_refused};
-use crate::checks::validation::set;
 use crate::checks::{CheckContext, manifest, published};
 
-pub(in crate::checks) fn solr_and_kafka_share_an_ensemble(
+pub(in crate::checks) fn applications_share_an_ensemble(
     context: &CheckContext<'_>,
 ) -> Result<String> {
     context.in_namespace("shared", |owner| {
-        let mut wanted = manifest();
-        set(&mut wanted, "/spec/tls", json!({"peer": {"mode": "Require"}}))?;
-        set(&mut wanted, "/spec/tenants", json!({"protectRoot": true, "protectSessions": true}))?;
-        owner.apply_ready(&wanted)?;
-        let [solr, kafka] = ["solr", "kafka"].map(|name| Tenant { owner, namespace: owner.zke.namespace, name });
+        owner.apply_ready(&manifest())?;
+        let [solr, kafka, clickhouse] = ["solr", "kafka", "clickhouse"].map(|name| Tenant { owner, namespace: owner.zke.namespace, name });
         solr.apply(json!({"root": "/solr", "login": {"type": "Digest"}, "quota": {"nodes": 10_000}}))?;
         kafka.apply(json!({"root": "/kafka", "login": {"type": "SASL"}, "quota": {"bytes": "10Mi"}}))?;
         let directory = tempfile::tempdir()?;
@@ -33,14 +30,11 @@ pub(in crate::checks) fn solr_and_kafka_share_an_ensemble(
         create_collection(&node, "first")?;
         broker.messages("first")?;
 
-        // Kafka leaves one znode with an open ACL even with `zookeeper.set.acl`, and the tenant's status must name that znode.
-        let reported = kafka.wait("Isolated", "OpenNodes")?.to_string();
-        ensure!(reported.contains("1 of the znodes, such as /kafka/consumers"), "{reported}");
-        kafka.client()?.make_private("/kafka/consumers")?;
+        let of_clickhouse = run_clickhouse(&clickhouse, &mut solr.client()?, directory.path())?;
         kafka.wait("Isolated", "AclsSet")?;
         solr.wait("Isolated", "AclsSet")?;
-        let of_kafka = try_to_change(&mut solr.client()?, &mut kafka.client()?, "/kafka")?;
-        let of_solr = try_to_change(&mut kafka.client()?, &mut solr.client()?, "/solr")?;
+        let of_kafka = try_to_use(&mut solr.client()?, &mut kafka.client()?, "/kafka")?;
+        let of_solr = try_to_use(&mut kafka.client()?, &mut solr.client()?, "/solr")?;
 
         fill_quota(&kafka)?;
         ensure!(broker.messages("refused").is_err(), "Kafka has created a topic beyond its quota");
@@ -56,7 +50,7 @@ pub(in crate::checks) fn solr_and_kafka_share_an_ensemble(
         node.start(&jars(owner.progress, "solr")?, &directory.path().join("solr"), solr.secret()?.entry("connect-string")?)?;
         node.wait_ready()?;
         create_collection(&node, "third").context("with a new password")?;
-        Ok(format!("{of_solr} znodes of Solr and {of_kafka} of Kafka refuse the other; each works while the other is full"))
+        Ok(format!("{of_solr} znodes of Solr, {of_kafka} of Kafka and {of_clickhouse} of ClickHouse refuse a neighbour; Solr and Kafka each work while the other is full"))
     })
 }
 
@@ -82,7 +76,6 @@ fn solr_options(
     let package = "org.apache.solr.common.cloud";
     Ok(vec![
         hosts_option(owner, secret, directory)?,
-        format!("-DzkACLProvider={package}.DigestZkACLProvider"),
         format!("-DzkCredentialsProvider={package}.DigestZkCredentialsProvider"),
         format!("-DzkCredentialsInjector={package}.VMParamsZkCredentialsInjector"),
         format!("-DzkDigestUsername={}", secret.entry("username")?),
@@ -110,9 +103,34 @@ fn start_kafka(owner: &CheckContext<'_>, secret: &Binding, directory: &Path) -> 
         hosts_option(owner, secret, directory)?,
         format!("-Djava.security.auth.login.config={}", jaas.display()),
     ];
-    broker.overrides = vec!["zookeeper.set.acl=true".to_owned()];
     broker.start()?;
     Ok(broker)
+}
+
+/// Writes to a replicated table as `tenant`. Returns the number of its znodes, which `other` cannot use.
+fn run_clickhouse(tenant: &Tenant<'_>, other: &mut Client, directory: &Path) -> Result<usize> {
+    tenant.apply(json!({"root": ROOT, "login": {"type": "Digest"}}))?;
+    let secret = tenant.secret()?;
+    let servers = published::parse(secret.entry("connect-string")?)?.into_iter();
+    let servers = servers.map(|(host, port)| published::resolve(&tenant.owner.zke, host, port));
+    let login = format!(
+        "{}:{}",
+        secret.entry("username")?,
+        secret.entry("password")?
+    );
+    let mut replica = Replica::new("one")?;
+    replica.start_as(
+        &directory.join(tenant.name),
+        &servers.collect::<Result<Vec<_>>>()?,
+        &login,
+    )?;
+    replica.wait_ready()?;
+    replica.create_table("numbers")?;
+    replica.insert("numbers", 1)?;
+    let rows = replica.query("SELECT number FROM numbers")?;
+    ensure!(rows.trim() == "1", "ClickHouse has the rows {rows:?}");
+    tenant.wait("Isolated", "AclsSet")?;
+    try_to_use(other, &mut tenant.client()?, ROOT)
 }
 
 fn create_collection(node: &solr::Node, name: &str) -> Result<()> {
@@ -127,9 +145,10 @@ fn create_collection(node: &solr::Node, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `other` cannot change any znode at or below `path`. Returns the number of znodes tried.
-fn try_to_change(other: &mut Client, owner: &mut Client, path: &str) -> Result<usize> {
+/// Checks that `other` cannot read or change any znode at or below `path`. Returns the number of znodes tried.
+fn try_to_use(other: &mut Client, owner: &mut Client, path: &str) -> Result<usize> {
     let attempts = [
+        other.get(path, false).map(drop),
         other.set(path, b"changed").map(drop),
         other.create_private(&format!("{path}/added")),
         other.make_private(path),
@@ -145,7 +164,7 @@ fn try_to_change(other: &mut Client, owner: &mut Client, path: &str) -> Result<u
         ensure_refused(attempt, NO_AUTH).with_context(|| path.to_owned())?;
     }
     children.iter().try_fold(1, |count, child| {
-        Ok(count + try_to_change(other, owner, &format!("{path}/{child}"))?)
+        Ok(count + try_to_use(other, owner, &format!("{path}/{child}"))?)
     })
 }
 

@@ -198,7 +198,7 @@ fn listener_with_invalid_or_ineffective_fields_is_rejected() {
 fn new_load_balancer_needs_source_ranges_and_an_existing_one_stays_valid() {
     let listener = serde_json::json!({"listeners": [{"name": "edge", "type": "LoadBalancer"}]});
     let site = serde_json::json!({"site": {
-        "name": "east", "firstId": 1, "secretName": "site-quorate-files", "podServices": {"type": "LoadBalancer"},
+        "name": "east", "firstId": 1, "role": "Voter", "secretName": "site-quorate-files", "podServices": {"type": "LoadBalancer"},
     }});
     for fields in [listener, site] {
         let mut object = serde_json::to_value(ensemble(3)).unwrap();

@@ -137,21 +137,8 @@ impl Life {
         self.running = self.secret("password");
     }
 
-    /// Restarts the application with the current password, unless its password is among the last three that were published.
-    fn restart_if_due(&mut self) {
-        if !self
-            .published
-            .iter()
-            .rev()
-            .take(3)
-            .any(|password| *password == self.running)
-        {
-            self.restart_application();
-        }
-    }
-
     fn rotate(&mut self) {
-        self.restart_if_due();
+        self.restart_application();
         let (mut login, before) = (self.login(), self.secret("password"));
         let generations = self
             .revisions
@@ -166,7 +153,7 @@ impl Life {
     }
 
     fn provide_password(&mut self) {
-        self.restart_if_due();
+        self.restart_application();
         let (name, password) = (format!("own-{}", self.step), format!("p@ss:{}", self.step));
         let secret = json!({"type": "Opaque", "data": {"password": STANDARD.encode(format!("{password}\r\n"))}});
         self.walk
@@ -187,7 +174,7 @@ impl Life {
         else {
             return self.provide_password();
         };
-        self.restart_if_due();
+        self.restart_application();
         let data = json!({"data": {"password": STANDARD.encode(format!("new-{}", self.step))}});
         mistakes::patch(&self.walk, "secrets", &name, &data);
         self.settle();
@@ -213,7 +200,7 @@ impl Life {
     }
 
     fn roll_back_or_forward(&mut self) {
-        self.restart_if_due();
+        self.restart_application();
         let generation = |login: &Value| login["passwordGeneration"].as_i64();
         let is_of_other_rotation = |login: &&Value| {
             generation(login) != generation(&self.login())
@@ -376,7 +363,7 @@ fn live(seed: u64) -> Result<(), String> {
         step: 0,
     };
     life.walk.rounds(12);
-    life.edit_ensemble(&json!({"tenants": {"protectRoot": true, "protectSessions": true}}));
+    life.walk.world.zab().tenants.protect_sessions(true);
     life.enter_new_site();
     life.create();
     life.restart_application();

@@ -12,7 +12,7 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 use super::{Prep, split};
 use crate::db::{BUILT_IN, container_owner, is_valid, recounted_by, ttl_owner};
 use crate::request::outstanding::{FutureNode, UsageChange};
-use crate::request::{acl, cost};
+use crate::request::{acl, cost, guard};
 
 /// The maximum TTL. A TTL is stored in the five low bytes of the node's `ephemeralOwner`.
 pub(super) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
@@ -80,6 +80,11 @@ impl Prep<'_> {
         }
         let parent = self.node(parent_path)?;
         self.require(&parent, perms::CREATE)?;
+        // Clients cannot change the ACL of `/zookeeper`, so that of the root stands in for it.
+        if parent_path == guard::RESERVED {
+            let root = self.node("/")?;
+            self.require(&root, perms::CREATE)?;
+        }
         let mut path = request.path.clone();
         if mode.sequential {
             path.push_str(&sequence_suffix(parent.next_sequence));

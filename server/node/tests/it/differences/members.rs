@@ -43,7 +43,7 @@ fn reconfig_is_enabled_by_default_but_needs_write_permission_on_config_node() {
 #[test]
 fn hand_edited_dynamic_config_fails_startup_and_error_names_file() {
     let dir = tempfile::tempdir().unwrap();
-    let (server, joins) = one_of_one(dir.path(), "skipACL=yes\n");
+    let (server, joins) = one_of_one(dir.path(), "skipACL=yes\nreconfigEnabled=true\n");
     let mut client = Connection::connect(&server.client, None).unwrap();
     assert_eq!(client.call(&joins).unwrap().error, 0);
     let config = dir.path().join("zoo.cfg");
