@@ -98,6 +98,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         for id in 1..=arguments.servers {
             lab.server(id)?.wait_serving(START_LIMIT)?;
         }
+        lab.ensemble.unprotect_sessions()?;
         let connect = lab.ensemble.connect_string();
         let programs = Program::start(programs::migrating()?, &connect, CLIENTS)?;
         lab.start_load(PAUSE)?;

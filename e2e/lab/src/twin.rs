@@ -19,5 +19,6 @@ pub mod scenarios;
 pub mod script;
 pub mod shrink;
 pub mod side;
+mod snapshot;
 pub mod text;
 pub mod transcript;

@@ -19,4 +19,6 @@ pub struct ProtectionRequest {
 pub struct ProtectionReply {
     /// The number of sessions that began in the other state. They keep it until they end.
     pub earlier_sessions: u64,
+    /// Whether the server has local sessions enabled, which that number omits.
+    pub omits_local_sessions: bool,
 }

@@ -64,7 +64,7 @@ pub use snapshot::SnapshotChunks;
 pub use stored_members::with_known_addresses;
 pub(crate) use stored_members::{config_after, is_dialable, member_without_address};
 pub use subtree::{RestoreEffect, RestoreStep};
-pub(crate) use tenants::is_tenant_registry;
+pub(crate) use tenants::{is_open_root, is_tenant_registry};
 pub use usage::{LargestSubtrees, SubtreeScan, SubtreeUsage};
 
 use acl::AclTable;

@@ -28,6 +28,9 @@ const RESTRICTIONS: [(&str, &str); 7] = [
 /// The only switch that restricts access when it is off.
 const ADMIN_SWITCH: &str = "admin.enableServer";
 
+/// The values of an address and of `clientAuth` that restrict nothing.
+const OPEN_VALUES: [&str; 2] = ["0.0.0.0", "none"];
+
 const REMEDY: &str = "Put the setting into zoo.cfg, or use the drop-in image for this variable and mount no zoo.cfg. To start \
                       without the setting, remove the variable";
 
@@ -43,7 +46,11 @@ pub(super) fn check(mut variables: Variables, settings: &Settings) -> Result<(),
     for (name, separators) in MEMBER_LISTS {
         // A list of client addresses, for a client in the same container, has one port in each item.
         let items = variables.list(name, separators);
-        let members = items.iter().filter(|item| item.matches(':').count() > 1);
+        let members = items.iter().filter(|item| {
+            item.rsplit(']')
+                .next()
+                .is_some_and(|ports| ports.matches(':').count() > 1)
+        });
         if members.count() > 1 && matches!(settings.mode, Mode::Standalone) {
             let why =
                 format!("this variable names members, but the server would serve alone. {REMEDY}");
@@ -52,7 +59,8 @@ pub(super) fn check(mut variables: Variables, settings: &Settings) -> Result<(),
     }
     let file = Reader::new(&settings.path, &settings.text, &settings.flags);
     for (name, key, value) in requested(&mut variables) {
-        let is_open_value = boolean(&value) == Some(key == ADMIN_SWITCH);
+        let is_open_value =
+            boolean(&value) == Some(key == ADMIN_SWITCH) || OPEN_VALUES.contains(&value.as_str());
         if is_critical(&key) && !is_open_value && file.text(&key).is_none() {
             let why = format!(
                 "this variable restricts access or names members, but {key} is not set. {REMEDY}"

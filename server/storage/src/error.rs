@@ -145,7 +145,7 @@ fn remedy(error: &io::Error) -> &'static str {
         io::ErrorKind::PermissionDenied,
         io::ErrorKind::ReadOnlyFilesystem,
     ]) {
-        "make the directory writable for this server"
+        "make the directory writable for this account, for example by adding it to the directory's group"
     } else if is([io::ErrorKind::NotFound, io::ErrorKind::NotADirectory]) {
         "check the path, and that its volume is mounted"
     } else if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {

@@ -37,6 +37,9 @@ pub fn run(arguments: &ProtectSessionsArguments) -> io::Result<()> {
         false => ("unprotected", "protected"),
     };
     match reply.earlier_sessions {
+        0 if reply.omits_local_sessions => println!(
+            "New sessions are {state}, and so are all global ones. Local sessions cannot be counted, so restart their clients."
+        ),
         0 => println!("All sessions are {state}."),
         count => println!(
             "New sessions are {state}. Sessions that are still {other}: {count}. Restart their clients, and repeat this \

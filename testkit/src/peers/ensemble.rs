@@ -9,7 +9,8 @@ use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
 use super::apache_crashes::ApacheCrash;
-use super::{Kind, Server, Settings, four_letter, wait_for};
+use super::{Kind, Server, Settings, admin, four_letter, wait_for};
+use crate::plain_http;
 
 /// Startup timeout, long enough for five Java servers to elect a leader on a machine that is busy compiling.
 pub const START_LIMIT: Duration = Duration::from_secs(240);
@@ -115,13 +116,45 @@ impl Ensemble {
             .try_for_each(Server::start)
     }
 
-    /// Waits until all servers serve.
+    /// Waits until all servers serve. If one is Apache's, also calls [`Ensemble::unprotect_sessions`], as the manual asks.
     ///
     /// # Errors
     /// Fails if a server exits or does not serve within [`START_LIMIT`].
     pub fn wait_serving(&mut self) -> Result<()> {
         for server in &mut self.servers {
             server.wait_serving(START_LIMIT)?;
+        }
+        if self
+            .servers
+            .iter()
+            .any(|server| server.kind == Kind::Apache)
+        {
+            self.unprotect_sessions()?;
+        }
+        Ok(())
+    }
+
+    /// Turns the protection of new sessions off, so that they can move to an Apache server.
+    ///
+    /// # Errors
+    /// Fails if a running Quorate server does not answer or does not apply the change.
+    pub fn unprotect_sessions(&self) -> Result<()> {
+        let own = (self.servers.iter())
+            .filter(|server| server.kind == Kind::Quorate && server.is_started());
+        for server in own {
+            wait_for("unprotected sessions", START_LIMIT, || {
+                if admin::status(server.admin_address())?.protects_sessions != Some(true) {
+                    return Ok(());
+                }
+                let token = fs::read_to_string(server.data_directory().join("admin.token"))?;
+                let (route, login) = (
+                    "POST /v1/sessions/protection?enabled=false",
+                    format!("Bearer {}", token.trim()),
+                );
+                plain_http::send_authorized(server.admin_address(), route, &login, START_LIMIT)?
+                    .ok()?;
+                bail!("server {} has protected sessions", server.id)
+            })?;
         }
         Ok(())
     }

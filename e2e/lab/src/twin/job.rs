@@ -275,12 +275,7 @@ pub fn run_setup(
         count += 1;
         let running = match pair.take() {
             Some(running) => running,
-            None => Pair::start_with(
-                kinds,
-                setup.servers,
-                &setup.settings,
-                setup.snapshot.as_deref(),
-            )?,
+            None => Pair::start_with(kinds, setup.servers, &setup.settings, setup.counter)?,
         };
         let mut running = running;
         let found = running.run(&scenario.lines);

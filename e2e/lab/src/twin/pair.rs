@@ -41,10 +41,10 @@ impl Pair {
     /// # Errors
     /// Fails if a server does not start.
     pub fn start(kinds: [Kind; 2], servers: usize, settings: &Settings) -> Result<Self> {
-        Self::start_with(kinds, servers, settings, None)
+        Self::start_with(kinds, servers, settings, 0)
     }
 
-    /// Starts both sets of servers, with `snapshot`, if given, in each data directory.
+    /// Starts both sets of servers, with the znode `/o` whose sequence counter is `counter`.
     ///
     /// # Errors
     /// Fails if a server does not start.
@@ -52,7 +52,7 @@ impl Pair {
         kinds: [Kind; 2],
         servers: usize,
         settings: &Settings,
-        snapshot: Option<&[u8]>,
+        counter: i32,
     ) -> Result<Self> {
         let [left, right] = kinds;
         let earliest = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
@@ -62,10 +62,13 @@ impl Pair {
             Ensemble::configured(&vec![right; servers], settings)?,
         ];
         for ensemble in &mut ensembles {
-            for server in ensemble.servers.iter().filter(|_| snapshot.is_some()) {
+            for server in &ensemble.servers {
                 let directory = server.data_directory().join("version-2");
                 fs::create_dir_all(&directory)?;
-                fs::write(directory.join("snapshot.2"), snapshot.unwrap_or_default())?;
+                fs::write(
+                    directory.join("snapshot.2"),
+                    super::snapshot::with_counter(counter),
+                )?;
             }
             ensemble.start_all()?;
         }

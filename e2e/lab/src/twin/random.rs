@@ -352,7 +352,9 @@ impl ScriptGenerator {
             op::CREATE_TTL => self.create_ttl(false),
             op::DELETE => ops::delete(self.path(), self.version()),
             op::SET_DATA => {
-                let path = self.path();
+                // Only Apache lets a client change `/zookeeper` (docs/reference/differences.md).
+                let path = Some(self.path()).filter(|path| path != "/zookeeper");
+                let path = path.unwrap_or_else(|| "/zookeeper/quota".to_owned());
                 ops::set(path, self.data(), self.version())
             }
             op::SET_ACL => {

@@ -1,7 +1,5 @@
 //! Reads the scenarios and their setups from `e2e/twin/`. `docs/internals/scenarios.md` has the syntax.
 
-mod snapshot;
-
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,8 +26,8 @@ pub struct Setup {
     pub servers: usize,
     /// The configuration of the servers.
     pub settings: Settings,
-    /// A snapshot to place in each data directory before startup.
-    pub snapshot: Option<Vec<u8>>,
+    /// The sequence counter of the znode `/o`, with which the servers start.
+    pub counter: i32,
     /// The scenarios of this setup, ordered by file and by position in the file.
     pub scenarios: Vec<Scenario>,
 }
@@ -141,7 +139,7 @@ fn setup(name: &str, body: &[&str]) -> Result<Setup> {
             in_memory: true,
             place: None,
         },
-        snapshot: None,
+        counter: 0,
         scenarios: Vec::new(),
     };
     for line in body {
@@ -149,9 +147,7 @@ fn setup(name: &str, body: &[&str]) -> Result<Setup> {
             Some(("servers", count)) => setup.servers = count.parse()?,
             Some(("config", line)) => setup.settings.extra.push(line.to_owned()),
             Some(("property", line)) => setup.settings.properties.push(line.to_owned()),
-            Some(("counter", count)) => {
-                setup.snapshot = Some(snapshot::with_counter(count.parse()?))
-            }
+            Some(("counter", count)) => setup.counter = count.parse()?,
             _ => bail!("`{line}` is none of servers, config, property and counter"),
         }
     }

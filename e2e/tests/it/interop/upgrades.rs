@@ -32,9 +32,9 @@ enum Stop {
     Kill,
 }
 
-/// Runs `scenario` under load on servers that begin with `version`, and checks the writes and the logs.
+/// Runs `scenario` under load on servers that begin with `version` and later run `other`, and checks the writes and the logs.
 fn under_load(
-    version: Version,
+    (version, other): (Version, Version),
     servers: usize,
     scenario: impl FnOnce(&mut Lab) -> Result<()>,
 ) -> Result<()> {
@@ -50,6 +50,9 @@ fn under_load(
     };
     Lab::on_loopback(&vec![Kind::Quorate; servers], &settings, 1)?.run(|lab| {
         start_as(lab, version)?;
+        if matches!(other, Version::Apache) {
+            lab.ensemble.unprotect_sessions()?;
+        }
         let nodes = lab.under_load(PAUSE, |lab| {
             lab.wait_writes(BETWEEN)?;
             scenario(lab)
@@ -87,7 +90,7 @@ fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version) -> Result<()
 
 /// Switches servers to the version `other` and back: first a follower, whose epoch stays the same, then the leader, then all.
 fn round_trips(other: Version, servers: usize) -> Result<()> {
-    under_load(Version::Current, servers, |lab| {
+    under_load((Version::Current, other), servers, |lab| {
         for stop in [Stop::Clean, Stop::Kill] {
             let all = lab.ensemble.restart_order()?;
             let groups = match *all.as_slice() {
@@ -123,7 +126,7 @@ fn check_one_lineage(lab: &Lab) -> Result<()> {
 
 /// Upgrades, downgrades and upgrades again, one server at a time. Each server misses `missed` writes.
 fn roll(leader_first: bool, missed: u64) -> Result<()> {
-    under_load(Version::Released, 3, |lab| {
+    under_load((Version::Released, Version::Current), 3, |lab| {
         for version in [Version::Current, Version::Released, Version::Current] {
             let mut order = lab.ensemble.restart_order()?;
             if leader_first {

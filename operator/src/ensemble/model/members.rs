@@ -265,6 +265,7 @@ impl Members for FakeMembers {
             zab.leader_of(id).ok_or("not serving")?;
             zab.tenants.protect_sessions(enabled);
             Ok(ProtectionReply {
+                omits_local_sessions: false,
                 earlier_sessions: 0,
             })
         })

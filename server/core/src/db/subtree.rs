@@ -12,7 +12,7 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::node::Node;
 use super::site_registry::is_site_registry;
-use super::tenants::is_tenant_registry;
+use super::tenants::{is_open_root, is_tenant_registry};
 use super::{BUILT_IN, Database, container_owner, is_valid, parent_of, quota, ttl_of};
 
 /// Name of a temporary child that one multi creates and deletes, in order to raise the parent's counter for sequential
@@ -73,8 +73,8 @@ impl Database {
     /// Checks that the subtree at `path` can be restored from `earlier`.
     ///
     /// # Errors
-    /// Fails if `path` is invalid, was absent or ephemeral in `earlier`, or now lacks a persistent ancestor. The
-    /// message tells the user what to do.
+    /// Fails if `path` is invalid, was absent or ephemeral in `earlier`, now lacks a persistent ancestor, or would lose
+    /// the protection of a tenant's root. The message tells the user what to do.
     pub fn check_restore(&self, earlier: &Self, path: &str) -> Result<(), String> {
         if !is_valid(path) {
             return Err(format!("{path:?} is not a path; write for example /orders"));
@@ -88,6 +88,20 @@ impl Database {
         if is_ephemeral(&node) {
             return Err(format!(
                 "{path} was an ephemeral znode; only its client can create it again"
+            ));
+        }
+        let own = Some(path).filter(|path| earlier.is_tenant_root(path));
+        let roots = (earlier.tenant_root_above(path).into_iter().chain(own))
+            .chain(earlier.tenant_roots_below(path));
+        let mut closed = roots.filter(|root| {
+            earlier
+                .znode(root)
+                .is_some_and(|(_, acl, _)| !is_open_root(acl))
+        });
+        if let Some(root) = closed.find(|root| !self.is_tenant_root(root)) {
+            return Err(format!(
+                "{root} was the root of a tenant, and its znodes would be open to everybody here; create its ZkTenant first, \
+                 or restore into a new ensemble with quorate restore --to"
             ));
         }
         match ancestors(path).find(|path| self.node(path).is_none_or(|node| is_ephemeral(&node))) {

@@ -20,6 +20,11 @@ pub(crate) fn is_tenant_registry(path: &str) -> bool {
     zk_wire::path::is_within(path, REGISTRY_PATH)
 }
 
+/// Whether a root with this ACL guards nothing, as that of a tenant without a login.
+pub(crate) fn is_open_root(acl: &[Acl]) -> bool {
+    acl.contains(&Acl::world(zk_wire::data::perms::ALL))
+}
+
 /// The roots that have a record in the registry, including those of released tenants. No root is below another.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TenantRoots(Arc<BTreeSet<String>>);

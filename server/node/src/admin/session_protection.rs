@@ -42,7 +42,11 @@ pub(super) async fn post(
     let earlier_sessions = earlier.count() as u64;
     let writes = plan_session_protection(&TreeClone(db), enabled, &nonce::fresh());
     match send(&admin, &writes).await {
-        Ok(()) => Json(ProtectionReply { earlier_sessions }).into_response(),
+        Ok(()) => Json(ProtectionReply {
+            earlier_sessions,
+            omits_local_sessions: admin.context.settings.sessions.kinds.local,
+        })
+        .into_response(),
         Err(error) => failure(
             StatusCode::SERVICE_UNAVAILABLE,
             format!("{error}; try again"),

@@ -345,7 +345,7 @@ fn non_streaming_snapshot_is_on_disk_when_response_arrives() {
         "{answer}"
     );
     let said = restore(file.to_str().unwrap(), &dir.path().join("copy"), &[]);
-    assert!(said.contains("\n6 nodes;"), "{said}");
+    assert!(said.contains("\n10 nodes;"), "{said}");
 }
 
 /// Configures the only voter of the ensemble `orders`, and returns the path of its `zoo.cfg`.
@@ -455,18 +455,18 @@ fn server_retains_logs_for_stopped_continuous_backup_agent_but_not_for_one_time_
     write(&server, 0..1);
     status_at(&server, 3);
     done(command("--once").output().unwrap());
-    assert!(!is_held(3));
+    assert!(!is_held(4));
     let agent = Agent::start(command("--log-every=1h"));
-    wait_for("the hold", || is_held(3).then_some(()));
+    wait_for("the hold", || is_held(4).then_some(()));
     write(&server, 1..31);
     wait_for("an upload after a new log file", || {
-        (!is_held(3)).then_some(())
+        (!is_held(4)).then_some(())
     });
     agent.stop();
     write(&server, 31..231);
     status_at(&server, 237);
     done(command("--once").output().unwrap());
-    assert!(is_held(237));
+    assert!(is_held(238));
     for zxid in ["0x10", "0x30", "0xe0"] {
         restore(&url, &dir.path().join(zxid), &["--zxid", zxid]);
     }

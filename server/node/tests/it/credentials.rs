@@ -17,9 +17,7 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::{Acl, Id};
 
 use crate::ensemble::{configs, start_all};
-use crate::process::{
-    Server, ask, free_ports, page, quorate, run_refused, wait_for, word, write_config,
-};
+use crate::process::{Server, ask, free_ports, quorate, run_refused, wait_for, word, write_config};
 use crate::reload::Setup;
 
 /// The setting that names the JAAS file with the SASL users.
@@ -518,7 +516,7 @@ fn no_password_is_shown_anywhere() {
 
     let token = std::fs::read_to_string(config.with_file_name("data").join("admin.token")).unwrap();
     let login = format!("Authorization: Bearer {}", token.trim());
-    let as_administrator = |path: &str| crate::process::ask(&server.admin, "GET", path, &login);
+    let as_administrator = |path: &str| ask(&server.admin, "GET", path, &login);
     for path in PAGES {
         assert_no_password(path, &as_administrator(path));
     }

@@ -106,7 +106,7 @@ fn restore_drill_leaves_backup_unchanged_and_fails_on_corrupt_backup() {
     for part in [
         "recovery point: 0x6, ",
         "\nrecovery time: ",
-        "\nchecked: 6 nodes, the digest ",
+        "\nchecked: 10 nodes, the digest ",
         "\nthe drill passed\n",
     ] {
         assert!(text.contains(part), "{text}");

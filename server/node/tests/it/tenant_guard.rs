@@ -8,7 +8,7 @@ use zk_wire::client::{MultiOp, Request};
 use zk_wire::data::perms;
 
 use crate::process::{Server, standalone};
-use crate::tenants::{SETTINGS, anonymous, code, log_in, password_login, provision};
+use crate::tenants::{SETTINGS, anonymous, code, log_in, password_login, provision, super_user};
 
 /// Returns a server whose tenant `app` has the open znode `/app/data`, and the clients of `app`, its reader and a stranger.
 fn tenant_with_reader() -> ((Server, tempfile::TempDir), [Client; 3]) {
@@ -68,13 +68,15 @@ fn reader_reads_but_changes_nothing_and_a_stranger_does_not_learn_whether_a_znod
         "{results}"
     );
     owner.delete("/app/data").unwrap();
-    assert_eq!(code(stranger.delete("/app")), Some(NO_AUTH));
+    for client in [&mut owner, &mut stranger] {
+        assert_eq!(code(client.delete("/app")), Some(NO_AUTH));
+    }
 }
 
 #[test]
 fn count_and_recursive_watch_from_above_the_root_omit_the_subtree_even_if_the_root_is_deleted_with_it()
  {
-    let (_server, [mut owner, mut reader, mut stranger]) = tenant_with_reader();
+    let ((server, _dir), [mut owner, mut reader, mut stranger]) = tenant_with_reader();
     let count = |client: &mut Client| {
         let request = Request::GetAllChildrenNumber { path: "/".into() };
         client.call(&request).unwrap().i32().unwrap()
@@ -85,7 +87,7 @@ fn count_and_recursive_watch_from_above_the_root_omit_the_subtree_even_if_the_ro
         client.call(&Request::AddWatch { path, mode }).unwrap();
     }
     owner.set("/app/data", b"x").unwrap();
-    owner
+    super_user(&server)
         .multi(vec![delete_op("/app/data"), delete_op("/app")])
         .unwrap();
     owner.create("/last", b"", 0).unwrap();

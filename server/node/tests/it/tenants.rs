@@ -18,8 +18,8 @@ use crate::process::{Server, quorate, standalone, wait_for};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// The operator's digest also enables the scheme `sasl`.
-pub(crate) const SETTINGS: &str =
-    "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\nquorate.admin.trustLoopback=true\n";
+pub(crate) const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\nquorate.admin.trustLoopback=true\n\
+    DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
 pub(crate) fn password_login(
     name: &str,
@@ -84,6 +84,12 @@ pub(crate) fn provision(server: &Server, name: &str, wanted: Provision) {
 
 pub(crate) fn anonymous(server: &Server) -> Client {
     Client::connect(server.client.parse().unwrap(), LIMIT).unwrap()
+}
+
+pub(crate) fn super_user(server: &Server) -> Client {
+    let mut client = anonymous(server);
+    client.log_in("digest", "super", "pw").unwrap();
+    client
 }
 
 pub(crate) fn log_in(
@@ -272,7 +278,8 @@ fn root_that_is_restored_from_the_backup_is_its_tenants_again() {
         client.create_private(&data).unwrap();
         let zxid = format!("--zxid={:#x}", client.last_zxid());
         client.delete(&data).unwrap();
-        client.delete(&root).unwrap();
+        assert_eq!(code(client.delete(&root)), Some(NO_AUTH));
+        super_user(&server).delete(&root).unwrap();
         if recreated_by == "operator" {
             provision(&server, name, wanted.clone());
         } else if recreated_by == "client" {
@@ -288,4 +295,50 @@ fn root_that_is_restored_from_the_backup_is_its_tenants_again() {
         let mut client = log_in(&server, name, "digest", "secret").unwrap();
         client.set(&data, b"").unwrap();
     }
+}
+
+#[test]
+fn tenants_data_is_restored_into_another_ensemble_only_once_that_has_the_tenant() {
+    let [(source, source_dir), (target, target_dir)] = [(); 2].map(|()| standalone(SETTINGS));
+    let wanted = password_login("app", "digest", "secret", true);
+    provision(&source, "app", wanted.clone());
+    let mut client = log_in(&source, "app", "digest", "secret").unwrap();
+    client.create("/app/data", b"", 0).unwrap();
+    let url = format!("file://{}/backup", source_dir.path().display());
+    let run = |server: &Server, dir: &tempfile::TempDir, arguments: &[&str]| {
+        let mut command = quorate();
+        command
+            .args(arguments)
+            .args(["--admin", &server.admin, "--data-dir"]);
+        let output = command.arg(dir.path().join("data")).output().unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    assert!(run(&source, &source_dir, &["backup", "run", &url, "--once"]).0);
+    let restore = |path| {
+        run(
+            &target,
+            &target_dir,
+            &["restore", &url, "--path", path, "--yes"],
+        )
+    };
+    for path in ["/", "/app"] {
+        let (is_done, errors) = restore(path);
+        assert!(
+            !is_done && errors.contains("create its ZkTenant first"),
+            "{errors}"
+        );
+    }
+    provision(&target, "app", wanted.clone());
+    let (is_done, errors) = restore("/app");
+    assert!(is_done, "{errors}");
+    provision(&target, "app", wanted);
+    assert_eq!(
+        code(anonymous(&target).get("/app/data", false)),
+        Some(NO_AUTH)
+    );
+    let mut client = log_in(&target, "app", "digest", "secret").unwrap();
+    client.set("/app/data", b"").unwrap();
 }

@@ -240,13 +240,15 @@ async fn authorize<'a>(
     {
         return Ok(Some(&shared.requests.immediate));
     }
+    if !headers.contains_key(header::AUTHORIZATION) {
+        return Ok(Some(&shared.requests.scheduled));
+    }
     let data_dir = shared.data_dir.clone();
     let read = tokio::task::spawn_blocking(move || token::read_if_present(&data_dir));
-    Ok(match read.await?? {
-        Some(token) => token::is_presented(headers, &token).then_some(&shared.requests.immediate),
-        // The server has no token, so a remote caller has no way to log in.
-        None => Some(&shared.requests.scheduled),
-    })
+    let is_valid = read
+        .await??
+        .is_some_and(|token| token::is_presented(headers, &token));
+    Ok(is_valid.then_some(&shared.requests.immediate))
 }
 
 async fn upload(

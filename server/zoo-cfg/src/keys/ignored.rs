@@ -121,6 +121,8 @@ pub(super) const IGNORED: &[Key] = &[
     not_applicable("pathStats.slotCapacity", Prefixed, PATH_STATS),
     not_applicable("pathStats.slotDuration", Prefixed, PATH_STATS),
     not_applicable("pathStats.topPathMax", Prefixed, PATH_STATS),
+    not_applicable("quorum.auth.learner.loginContext", Field, UNREAD),
+    not_applicable("quorum.auth.server.loginContext", Field, UNREAD),
     not_applicable("quorum.cnxn.threads.size", Field, THREADS),
     not_applicable(
         "request_throttle_stall_time",

@@ -4,6 +4,8 @@ use zk_wire::client::ErrorCode;
 use zk_wire::data::perms;
 
 use super::Prep;
+use crate::db::is_open_root;
+use crate::request::outstanding::FutureNode;
 use crate::request::{acl, guard};
 
 /// The permissions on a tenant's root, of which a change below it needs one.
@@ -33,12 +35,14 @@ impl Prep<'_> {
         self.require_of_root(path, CHANGE_PERMS)
     }
 
-    /// Like [`Self::guard_change`], but a tenant's root guards itself too: its parent's ACL usually lets everyone delete it.
+    /// Like [`Self::guard_change`], but only a superuser deletes a closed root. Any client could create it again, with an open ACL.
     pub(super) fn guard_deletion(&mut self, path: &str) -> Result<(), ErrorCode> {
+        let is_closed = |root: FutureNode| !root.acl.as_deref().is_none_or(is_open_root);
         if self.db.is_tenant_root(path)
-            && let Ok(root) = self.node(path)
+            && !acl::is_super(self.context.auth)
+            && self.node(path).is_ok_and(is_closed)
         {
-            self.require(&root, CHANGE_PERMS)?;
+            return Err(ErrorCode::NoAuth);
         }
         self.guard_change(path)
     }

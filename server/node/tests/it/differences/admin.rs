@@ -29,8 +29,7 @@ fn snapshot_command_streams_without_writing_file() {
     let files = || -> Vec<_> {
         let entries = std::fs::read_dir(dir.path().join("data/version-2")).unwrap();
         let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name()).collect();
-        // The server may still be rewriting `quorate.timeline` for the new epoch, through a temporary file.
-        names.retain(|name| name != "quorate.timeline.tmp");
+        names.retain(|name| name.to_string_lossy().starts_with("snapshot"));
         names.sort();
         names
     };

@@ -52,7 +52,10 @@ fn hand_edited_dynamic_config_fails_startup_and_error_names_file() {
         let file = text
             .lines()
             .find_map(|l| l.strip_prefix("dynamicConfigFile="));
-        file.map(str::to_owned)
+        // The first file is that of the initial members.
+        let is_changed =
+            |file: &&str| std::fs::read_to_string(file).is_ok_and(|text| text.contains("server.2"));
+        file.filter(is_changed).map(str::to_owned)
     });
     server.kill();
     let good = std::fs::read_to_string(&file).unwrap();

@@ -1,11 +1,14 @@
-//! Builds a snapshot with a child counter near overflow, because a test cannot create 2^31 znodes. The format is that
-//! of Apache's `FileSnap` and `DataTree`.
+//! Builds the snapshot from which the servers start. With data from Apache, Quorate creates no session key, so the two have the
+//! same passwords and the same `/zookeeper`. It can also have a child counter near overflow, because a test cannot create 2^31
+//! znodes. The format is that of Apache's `FileSnap` and `DataTree`.
 
 /// Builds a snapshot with the built-in znodes, and a znode `/o` whose count of created children is `counter`.
 pub(super) fn with_counter(counter: i32) -> Vec<u8> {
     let mut out = b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff".to_vec();
-    // The counts of sessions and of ACLs, both zero.
-    out.extend_from_slice(&[0; 8]);
+    // No session, and one ACL: its reference, one entry, and the permission READ.
+    out.extend([0, 1, 0, 1, 1, 1].map(i32::to_be_bytes).concat());
+    put(&mut out, b"world");
+    put(&mut out, b"anyone");
     let nodes = [
         ("", 2),
         ("/o", counter),
@@ -17,7 +20,8 @@ pub(super) fn with_counter(counter: i32) -> Vec<u8> {
         put(&mut out, path.as_bytes());
         put(&mut out, b"");
         // The ACL reference -1 means the open ACL.
-        out.extend_from_slice(&(-1i64).to_be_bytes());
+        let acl: i64 = if path == "/zookeeper/config" { 1 } else { -1 };
+        out.extend_from_slice(&acl.to_be_bytes());
         // czxid, mzxid, ctime, mtime, version.
         out.extend_from_slice(&[0; 36]);
         out.extend_from_slice(&i32::to_be_bytes(creations));
