@@ -647,8 +647,7 @@ spec:
       reason: Forbidden
 ---
 # Source: quorate-operator/templates/site-policy.yaml
-# These rules only warn. A site that is lost, or whose whole ensemble is being removed, must stay deletable, and the
-# provider's annotation may already make a load balancer private.
+# This rule only warns. A site that is lost, or whose whole ensemble is being removed, must stay deletable.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -663,23 +662,16 @@ spec:
   failurePolicy: Ignore
   matchConstraints:
     resourceRules:
-      - {apiGroups: [quorate.dev], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [zkensembles]}
+      - {apiGroups: [quorate.dev], apiVersions: ["*"], operations: [DELETE], resources: [zkensembles]}
   validations:
     - expression: >-
-        request.operation != 'DELETE' || !has(oldObject.status) || !has(oldObject.status.site) ||
+        !has(oldObject.status) || !has(oldObject.status.site) ||
         !has(oldObject.status.site.sites) || size(oldObject.status.site.sites) < 2 ||
         !oldObject.status.site.sites.exists(site,
         site.name == oldObject.status.site.name && site.servers.exists(server, server.voter))
       message: >-
         this site has votes, and the other members may lose their quorum without it. To undo the deletion, apply its
         manifest again; to retire it, first set site.role to Standby and wait until it has no votes
-    - expression: >-
-        request.operation == 'DELETE' || !has(object.spec.site) || !has(object.spec.site.podServices) ||
-        object.spec.site.podServices.type != 'LoadBalancer' ||
-        (has(object.spec.site.podServices.sourceRanges) && size(object.spec.site.podServices.sourceRanges) > 0)
-      message: >-
-        the load balancers of site.podServices expose the peer and admin ports to every source, and are public on most
-        clouds unless an annotation makes them internal; set site.podServices.sourceRanges
 ---
 # Source: quorate-operator/templates/migration-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -305,9 +305,9 @@ mod tests {
         token::write(dir.path(), "right").unwrap();
         for (from, header, expected) in [
             (local, plain, Some(true)),
-            (local, ("origin", "http://site.example"), None),
-            (local, ("via", "proxy"), None),
-            (remote, plain, None),
+            (local, ("origin", "http://site.example"), Some(false)),
+            (local, ("via", "proxy"), Some(false)),
+            (remote, plain, Some(false)),
             (remote, ("authorization", "Bearer wrong"), None),
             (remote, ("authorization", "Bearer right"), Some(true)),
         ] {
