@@ -33,10 +33,6 @@ const WINDOW_LIMIT: Duration = Duration::from_secs(60);
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// The system property that makes `super:pw` the super user.
-pub const SUPER_DIGEST: &str =
-    "zookeeper.DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
-
 /// Command-line options of the screenshot generator.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Arguments {
@@ -90,9 +86,6 @@ fn take_screenshots(progress: &Progress, page: SocketAddr, directory: &Path) -> 
     browser.resize(SCREEN.0, SCREEN.1, false)?;
     browser.open(&format!("http://{page}/"))?;
     browser.shows("#live", "Live")?;
-    browser.fill("#user", "super")?;
-    browser.fill("#password", "pw")?;
-    browser.click("#login-form button")?;
     browser.shows("#children", "solr")?;
     browser.fill("#path", "/solr")?;
     browser.click("#go button")?;
@@ -114,7 +107,6 @@ fn start() -> Result<Ensemble> {
     let zones = zones.map(|(id, zone)| format!("quorate.zone.{id}={zone}"));
     let settings = Settings {
         extra: zones.chain(["quorate.ensembleId=orders".into()]).collect(),
-        properties: vec![SUPER_DIGEST.into()],
         ..Settings::default()
     };
     Ensemble::start(Kind::Quorate, 3, &settings)

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_lab::browser::Browser;
-use quorate_lab::screenshots::SUPER_DIGEST;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -26,6 +25,16 @@ fn long_sessions() -> String {
 
 /// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
+
+/// The system property that makes `super:pw` the super user.
+const SUPER_DIGEST: &str =
+    "zookeeper.DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
+
+/// Makes the browser a stranger, although it runs as the server's user.
+const REMOTE: &str = "quorate.admin.trustLoopback=false";
+
+/// Lets any login read the znodes.
+const ANY_LOGIN: &str = "quorate.page.login=optional";
 
 /// Starts a standalone server with the super user `super:pw` and these extra `zoo.cfg` lines. Also
 /// returns a client and the admin address.
@@ -76,6 +85,21 @@ fn get(admin: SocketAddr, path: &str, authorization: Option<&str>) -> Result<(u1
 fn check_quiet(browser: &Browser) -> Result<()> {
     let problems = browser.problems()?;
     ensure!(problems.is_empty(), "{problems:?}");
+    Ok(())
+}
+
+/// Waits for the login form, and checks that the console has only the refusal of a request without a login.
+fn check_asked_for_login(browser: &Browser) -> Result<()> {
+    browser.shows("#login", "Log in as a super user")?;
+    let problems = quorate_testkit::peers::wait_for("the refusal", LIMIT, || {
+        Some(browser.problems()?)
+            .filter(|found| !found.is_empty())
+            .context("the console is empty")
+    })?;
+    ensure!(
+        problems.iter().all(|problem| problem.contains(" 401 ")),
+        "{problems:?}"
+    );
     Ok(())
 }
 

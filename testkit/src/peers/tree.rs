@@ -16,8 +16,8 @@ use super::client::{Failure, NO_NODE};
 /// Timeout for one reply.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// This znode is excluded from comparisons. It depends on the membership and the implementation, not on client writes.
-const CONFIG_PATH: &str = "/zookeeper/config";
+/// The subtrees that are excluded from comparisons. They depend on the membership and the implementation, not on client writes.
+const EXCLUDED: [&str; 2] = ["/zookeeper/config", zk_wire::tenant::REGISTRY_PATH];
 
 /// Number of znodes read in one pipelined batch.
 const BATCH_LEN: usize = 100;
@@ -25,7 +25,7 @@ const BATCH_LEN: usize = 100;
 /// The data and `Stat` of each znode, keyed by path.
 pub type Tree = BTreeMap<String, (Option<Bytes>, Stat)>;
 
-/// Syncs and reads the whole tree of a server, except `/zookeeper/config`.
+/// Syncs and reads the whole tree of a server, except `/zookeeper/config` and `/zookeeper/tenants`.
 ///
 /// # Errors
 /// When the server does not answer.
@@ -52,7 +52,7 @@ pub fn read(address: SocketAddr) -> Result<Tree> {
             let base = if path == "/" { "" } else { path.as_str() };
             let below = names.into_iter().flatten();
             let below = below.map(|name| format!("{base}/{name}"));
-            todo.extend(below.filter(|path| path != CONFIG_PATH));
+            todo.extend(below.filter(|path| !EXCLUDED.contains(&path.as_str())));
             tree.insert(path, (node.buffer()?, Stat::decode(&mut node)?));
         }
     }

@@ -9,6 +9,8 @@ use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, four_letter, wait_for};
 
 use zk_wire::client::{ReadOp, Request};
+use zk_wire::digest_md5::NONCE_LEN;
+use zk_wire::tenant::{REGISTRY_DIRECTORIES, SESSION_KEY_PATH};
 
 use super::admin::get;
 use super::{LIMIT, write_some};
@@ -175,6 +177,13 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
     let mut alone = Ensemble::start(kind, 1, &settings)?;
     let address = alone.server(1)?.client_address();
     let mut client = Client::connect(address, LIMIT)?;
+    if kind == Kind::Apache {
+        // A new Quorate server has written these itself.
+        for path in REGISTRY_DIRECTORIES {
+            client.create(path, b"", PERSISTENT)?;
+        }
+        client.create(SESSION_KEY_PATH, &[0; 1 + NONCE_LEN], PERSISTENT)?;
+    }
     create_namespaces(&mut client)?;
     use_namespaces(&mut client)?;
     client.close()?;

@@ -1,14 +1,18 @@
 //! Tests login and access control in the web UI.
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use quorate_lab::browser::Browser;
 use quorate_testkit::peers::client::flags::PERSISTENT;
+use quorate_testkit::peers::quorate;
 
-use super::{alone_with, check_quiet, get, log_in, open};
+use super::{REMOTE, alone_with, check_asked_for_login, check_quiet, get, log_in, open};
 
 #[test]
 fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
     let lines = [
+        REMOTE,
         "quorate.page.login=required",
         "quorate.ensembleId=secret-name",
     ];
@@ -46,7 +50,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
 
     let browser = Browser::start()?;
     open(&browser, admin)?;
-    browser.shows("#login", "Log in as the super user")?;
+    check_asked_for_login(&browser)?;
     let text = browser.run("return document.documentElement.outerHTML", Vec::new())?;
     ensure!(!text.to_string().contains("secret-name"), "{text}");
     ensure!(browser.text("#overview")?.is_empty() && browser.text("#sections")?.is_empty());
@@ -65,7 +69,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
     browser.shows("#live", "Live")?;
     browser.shows("#children", "private")?;
     browser.click("#log-out")?;
-    browser.shows("#login", "Log in as the super user")?;
+    check_asked_for_login(&browser)?;
     let text = browser
         .run("return document.documentElement.outerHTML", Vec::new())?
         .to_string();
@@ -78,13 +82,13 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
     log_in(&browser, "super", "pw")?;
     browser.shows("#title", "secret-name")?;
     browser.run("location.reload()", Vec::new())?;
-    browser.shows("#login", "Log in as the super user")?;
+    check_asked_for_login(&browser)?;
     Ok(())
 }
 
 #[test]
 fn page_routes_send_security_headers_and_znode_reads_need_login() -> Result<()> {
-    let (_ensemble, _client, admin) = alone_with(&[])?;
+    let (_ensemble, _client, admin) = alone_with(&[REMOTE])?;
     for path in [
         "/ui",
         "/ui/page.js",
@@ -110,9 +114,44 @@ fn page_routes_send_security_headers_and_znode_reads_need_login() -> Result<()> 
     ensure!(get(admin, "/v1/overview", None)?.0 == 200);
     ensure!(get(admin, "/v1/znodes?path=/", None)?.0 == 401);
     ensure!(get(admin, "/v1/znodes?path=/", Some("ip x"))?.0 == 401);
-    ensure!(get(admin, "/v1/znodes?path=/", Some("digest me:x"))?.0 == 200);
-    ensure!(get(admin, "/v1/znodes?path=/none", Some("digest me:x"))?.0 == 404);
-    ensure!(get(admin, "/v1/znodes?path=none", Some("digest me:x"))?.0 == 404);
-    ensure!(get(admin, "/v1/znodes", Some("digest me:x"))?.0 == 400);
+    ensure!(get(admin, "/v1/znodes?path=/", Some("digest me:x"))?.0 == 403);
+    let login = Some("digest super:pw");
+    ensure!(get(admin, "/v1/znodes?path=/", login)?.0 == 200);
+    ensure!(get(admin, "/v1/znodes?path=/none", login)?.0 == 404);
+    ensure!(get(admin, "/v1/znodes?path=none", login)?.0 == 404);
+    ensure!(get(admin, "/v1/znodes", login)?.0 == 400);
     Ok(())
+}
+
+#[test]
+fn stranger_sees_the_status_and_the_link_with_the_token_opens_the_znodes() -> Result<()> {
+    let (mut ensemble, mut client, admin) = alone_with(&[REMOTE])?;
+    client.create("/private", b"", PERSISTENT)?;
+    let browser = Browser::start()?;
+    open(&browser, admin)?;
+    browser.shows("#live", "Live")?;
+    browser.shows("#login", "quorate page-link")?;
+    ensure!(browser.text("#browser")?.is_empty());
+
+    let mut command = Command::new(quorate::binary()?);
+    command
+        .arg("page-link")
+        .arg(ensemble.server(1)?.data_directory());
+    let link = command
+        .args(["--admin", &format!("http://{admin}")])
+        .output()?
+        .stdout;
+    browser.open(String::from_utf8(link)?.trim())?;
+    browser.shows("#children", "private")?;
+    ensure!(browser.run("return location.hash", Vec::new())? == "");
+    check_quiet(&browser)
+}
+
+#[test]
+fn browser_of_the_servers_user_needs_no_login() -> Result<()> {
+    let (_ensemble, _client, admin) = alone_with(&[])?;
+    let browser = Browser::start()?;
+    open(&browser, admin)?;
+    browser.shows("#children", "zookeeper")?;
+    check_quiet(&browser)
 }

@@ -12,7 +12,9 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
-use super::{alone_with, check_quiet, check_width, log_in, open};
+use super::{
+    ANY_LOGIN, REMOTE, alone_with, check_asked_for_login, check_quiet, check_width, log_in, open,
+};
 
 const HOSTILE_NAME: &str = "<img src=x onerror=document.title='hacked'>";
 const HOSTILE_DATA: &str = "<script>document.title='hacked'</script>";
@@ -57,11 +59,11 @@ fn fill(client: &mut Client) -> Result<()> {
 
 #[test]
 fn znode_browser_enforces_acls() -> Result<()> {
-    let (_ensemble, mut client, admin) = alone_with(&[])?;
+    let (_ensemble, mut client, admin) = alone_with(&[REMOTE, ANY_LOGIN])?;
     fill(&mut client)?;
     let browser = Browser::start()?;
     open(&browser, admin)?;
-    browser.shows("#login", "ACLs decide")?;
+    check_asked_for_login(&browser)?;
     ensure!(
         browser.text("#browser")?.is_empty(),
         "nothing without a login"
@@ -83,7 +85,7 @@ fn znode_browser_enforces_acls() -> Result<()> {
         "refusals are in the console"
     );
     browser.click("#log-out")?;
-    browser.shows("#login", "ACLs decide")?;
+    browser.shows("#login", "Log in as a super user")?;
     log_in(&browser, "super", "pw")?;
     browser.shows("#children", "mine")?;
     show(&browser, "/mine")?;
@@ -98,7 +100,6 @@ fn znode_browser_renders_hostile_names_and_data_as_plain_text() -> Result<()> {
     let browser = Browser::start()?;
     open(&browser, admin)?;
     browser.shows("#live", "Live")?;
-    log_in(&browser, "somebody", "x")?;
     browser.shows("#children", HOSTILE_NAME)?;
     show(&browser, &format!("/{HOSTILE_NAME}"))?;
     browser.shows("#znode-data", HOSTILE_DATA)?;
@@ -124,12 +125,13 @@ fn znode_browser_renders_hostile_names_and_data_as_plain_text() -> Result<()> {
 
 #[test]
 fn only_an_administrator_sees_the_largest_subtrees() -> Result<()> {
-    let (_ensemble, mut client, admin) = alone_with(&["quorate.admin.trustLoopback=false"])?;
+    let (_ensemble, mut client, admin) = alone_with(&[REMOTE, ANY_LOGIN])?;
     let path = "/<img src=x onerror=alert(1)>";
     client.create(path, &[0; 10_240], PERSISTENT)?;
     let browser = Browser::start()?;
     open(&browser, admin)?;
     browser.shows("#capacity-facts", "KiB of ")?;
+    check_asked_for_login(&browser)?;
     log_in(&browser, "super", "pw")?;
     browser.shows("#children", "zookeeper")?;
     browser.click("#measure")?;
@@ -149,7 +151,7 @@ fn only_an_administrator_sees_the_largest_subtrees() -> Result<()> {
 
 #[test]
 fn login_and_znode_browser_work_with_keyboard_only() -> Result<()> {
-    let (_ensemble, mut client, admin) = alone_with(&[])?;
+    let (_ensemble, mut client, admin) = alone_with(&[REMOTE])?;
     client.create("/a", b"found without a mouse", PERSISTENT)?;
     let browser = Browser::start()?;
     open(&browser, admin)?;
@@ -159,9 +161,9 @@ fn login_and_znode_browser_work_with_keyboard_only() -> Result<()> {
     browser.tab_to("nav a[href='#znodes']", 8)?;
     browser.keys(enter)?;
     browser.tab_to("#user", 3)?;
-    browser.keys("somebody")?;
+    browser.keys("super")?;
     browser.tab_to("#password", 1)?;
-    browser.keys("x")?;
+    browser.keys("pw")?;
     browser.keys(enter)?;
     browser.shows("#children", "zookeeper")?;
     browser.tab_to("#children li:first-child button", 6)?;

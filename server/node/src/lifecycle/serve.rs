@@ -173,8 +173,9 @@ async fn run_components(
     );
     let site = admin.site.clone();
     // Open the admin port before loading the data directory, so that the liveness probe passes during a long load.
-    http::serve(Arc::new(admin)).await?;
-    let (mut peer, storage) = read_data(context, &core, &staged, storage)?;
+    let admin = Arc::new(admin);
+    http::serve(admin.clone()).await?;
+    let (mut peer, storage) = read_data(&admin, &staged, storage)?;
     let client_ports = clients::open(context).await?;
 
     let (peer_tx, peer_rx) = mpsc::channel(QUEUE_LEN);
@@ -277,11 +278,11 @@ fn start_keepalive(s: &Settings, has_peers: bool) -> std::io::Result<Arc<Keepali
 
 /// Loads the data directory, creates the core from the recovered state, and publishes the first status.
 fn read_data(
-    context: &ServerContext,
-    core: &CoreHandle,
+    admin: &AdminContext,
     staged: &StagedRestore,
     storage: Storage<StdFs>,
 ) -> Result<(Peer, Storage<StdFs>), ServeError> {
+    let (context, core) = (&admin.context, &admin.core);
     let (clock, settings) = (context.clock, &context.settings);
     let opened = disk::read(storage, settings, clock, &core.load_progress)?;
     if let Some(sid) = settings.own_id() {
@@ -295,6 +296,8 @@ fn read_data(
     context
         .history
         .record_snapshot(status.zxid_applied, clock.wall_ms());
+    // A start that the data directory refuses must leave it unchanged.
+    http::publish_token(admin);
     core.finish_loading(status);
     Ok((peer, opened.storage))
 }

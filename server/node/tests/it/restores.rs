@@ -12,16 +12,20 @@ use zk_wire::client::Request;
 use zk_wire::txn::TxnBody;
 
 use crate::ensemble::{configs, leader_of, start_all, wait_equal};
-use crate::process::{Server, TIMEOUT, metric, quorate, wait_for};
+use crate::process::{Server, TIMEOUT, as_nobody, metric, quorate, wait_for};
 
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
 /// Sends an HTTP request as the superuser, and returns the head and the body of the response.
 fn exchange(server: &Server, line: &str, body: &[u8]) -> (String, Vec<u8>) {
+    exchange_as(server, "super:pw", line, body)
+}
+
+fn exchange_as(server: &Server, login: &str, line: &str, body: &[u8]) -> (String, Vec<u8>) {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head = format!(
-        "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest super:pw\r\nConnection: close\r\n\
+        "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest {login}\r\nConnection: close\r\n\
          Content-Type: application/octet-stream\r\nContent-Length: {}\r\n\r\n",
         body.len()
     );
@@ -202,4 +206,28 @@ fn subtree_restore_completes_despite_leader_kill_and_concurrent_client_write() {
     wait_equal(&servers);
     assert_eq!(get(&servers[1], &last), Ok("then".into()));
     check(&mut command, true, "0 added, 0 changed, 0 removed");
+}
+
+/// Apache's guide closes `/` to one login, and sends that login with each request.
+#[test]
+fn apaches_guide_to_snapshots_works_for_the_servers_user_and_not_for_another_account() {
+    let (server, _dir) = crate::process::standalone("admin.rateLimiterIntervalInMS=0\n");
+    let mut client = crate::tenants::anonymous(&server);
+    client.log_in("digest", "root", "root_passwd").unwrap();
+    client.make_private("/").unwrap();
+    client.create("/a", b"then", 0).unwrap();
+    let send = |line, body: &[u8]| exchange_as(&server, "root:root_passwd", line, body);
+    let (download, upload) = (
+        "GET /commands/snapshot?streaming=true",
+        "POST /commands/restore",
+    );
+    let (_, snapshot) = send(download, b"");
+    client.set("/a", b"now").unwrap();
+    let refused = as_nobody(|| [send(download, b"").0, send(upload, b"").0]);
+    for head in refused.into_iter().flatten() {
+        assert!(head.starts_with("HTTP/1.1 403"), "{head}");
+    }
+    let (head, _) = send(upload, &snapshot);
+    assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+    assert_eq!(get(&server, "/a"), Ok("then".into()));
 }

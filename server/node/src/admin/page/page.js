@@ -23,22 +23,23 @@ function start() {
   // Opening a link in the tab that shows the page changes only the fragment.
   window.addEventListener('hashchange', useLink);
   use(null);
-  if (!useLink()) logIn(null, false);
+  useLink();
 }
 
-// Logs in with the token of a link from `quorate page-link`, and removes the token from the address. False without one.
+// Logs in with the token of a link from `quorate page-link`, and removes the token from the address.
 function useLink() {
   const token = new URLSearchParams(location.hash.slice(1)).get('token');
-  if (token === null) return false;
+  if (token === null) return;
   history.replaceState(null, '', location.pathname);
   logIn(`Bearer ${token}`, false);
-  return true;
 }
 
 function show(o) {
   const aloud = overview.news(before, o);
   if (aloud) byId('announcement').textContent = aloud;
   if (before === null) showOverview(true);
+  // A caller who gets the connections without a credential may be a local administrator.
+  if (before === null && credential === null && o.topClients !== null) logIn(null, false);
   before = o;
   overview.show(o);
 }
@@ -89,8 +90,8 @@ async function logIn(wanted, isFocused) {
     return;
   }
   try {
-    // Without a path, every admitted caller gets status 400, whatever the ACLs.
-    const response = await fetch('v1/znodes', { headers: headersOf(wanted), cache: 'no-store' });
+    // Every admitted caller may read this znode.
+    const response = await fetch('v1/znodes?path=/zookeeper/config', { headers: headersOf(wanted), cache: 'no-store' });
     if (response.status === 401 || response.status === 403) {
       if (wanted !== null) error.textContent = await refusal(response);
       return;

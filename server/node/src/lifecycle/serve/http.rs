@@ -22,16 +22,23 @@ pub(super) async fn serve(admin: Arc<AdminContext>) -> Result<(), ServeError> {
     Ok(())
 }
 
+/// Writes the admin token into the data directory, if there is an admin port.
+pub(super) fn publish_token(admin: &AdminContext) {
+    let settings = &admin.context.settings;
+    if settings.admin.is_some()
+        && let Err(e) = token::write(&settings.data_dir, &admin.token)
+    {
+        warn!(
+            "cannot write the admin token to the data directory: {e}; no caller can use it until the next start"
+        );
+    }
+}
+
 async fn start_admin(state: &Arc<AdminContext>) -> Result<(), ServeError> {
     let context = &state.context;
     let Some(admin) = &context.settings.admin else {
         return Ok(());
     };
-    if let Err(e) = token::write(&context.settings.data_dir, &state.token) {
-        warn!(
-            "cannot write the admin token to the data directory: {e}; no caller can use it until the next start"
-        );
-    }
     let mut https = None;
     if let Some(keys) = &admin.tls {
         // The admin port uses the quorum TLS keys, so its certificate is tracked as the quorum certificate.
