@@ -302,10 +302,7 @@ pub fn validate(
         was_rejected: status.is_some_and(rejection::is_reported),
         skips_trial: annotation(SKIP_TRIAL_ANNOTATION).is_some_and(|value| value == "true"),
         suspend: spec.suspend,
-        protects_sessions: spec
-            .tenants
-            .as_ref()
-            .and_then(|rules| rules.protect_sessions),
+        protects_sessions: (spec.tenants.as_ref()).and_then(|rules| rules.protect_sessions),
         stopped: spec.stopped,
         restarted_at: annotation(RESTARTED_AT_ANNOTATION).cloned(),
         replicas: checked.replicas,

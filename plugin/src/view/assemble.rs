@@ -80,6 +80,7 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
     let mut old_servers = old_servers.filter(|_| leader.is_none());
     let old_leader = old_servers.find(|old| old.mode.as_deref() == Some("leader"));
     let config = leader.or(follower).map(|report| &report.config);
+    let protects_sessions = leader.or(follower).and_then(|r| r.protects_sessions);
     let on_record = status.membership.as_ref();
     let votes = config
         .map(|config| config.voters.clone())
@@ -103,12 +104,7 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         suspended: object.spec.suspend,
-        open: open_ways(
-            object,
-            leader
-                .or(follower)
-                .and_then(|report| report.protects_sessions),
-        ),
+        open: open_ways(object, protects_sessions),
         connect_string: status.connect_string.as_deref().map(sanitize),
         tls_connect_string: status.tls_connect_string.as_deref().map(sanitize),
         up_to_date: status.observed_generation.is_some()

@@ -12,7 +12,7 @@ pub(super) fn with_counter(counter: i32) -> Vec<u8> {
     let nodes = [
         ("", 2),
         ("/o", counter),
-        ("/zookeeper", 0),
+        ("/zookeeper", 2),
         ("/zookeeper/config", 0),
         ("/zookeeper/quota", 0),
     ];

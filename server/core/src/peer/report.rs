@@ -32,9 +32,7 @@ impl Peer {
             phase,
             serving: local.serving,
             protects_sessions: local.db.protects_sessions(),
-            apache_members: (local.election.members_on_apache().iter().copied())
-                .filter(|sid| local.ensemble.is_member(*sid))
-                .collect(),
+            apache_members: self.apache_members(),
             read_only: local.clients.is_read_only(),
             has_vote: local.integrity.history_state() == HistoryState::Whole
                 && local.ensemble.is_voter(local.cfg.sid),
@@ -69,10 +67,7 @@ impl Peer {
             pending_syncs: leading.map_or(0, |l| l.pending_syncs()),
             disk_busy_since: local.disk.busy_since(),
             disk_backlog_bytes: local.disk.backlog_bytes(),
-            disk_lag: match &self.role {
-                Role::Leading(leading) => leading.disk_lag(),
-                Role::Draining | Role::Looking(_) | Role::Learner(_) => DiskLag::default(),
-            },
+            disk_lag: leading.map_or_else(DiskLag::default, |l| l.disk_lag()),
             txns_since_snapshot: local.snapshots.txns(),
             txns_in_memory: local.log.recent().len(),
             learners: match &self.role {
@@ -92,6 +87,13 @@ impl Peer {
                 Role::Draining | Role::Leading(_) | Role::Learner(_) => None,
             },
         }
+    }
+
+    fn apache_members(&self) -> Vec<zk_wire::Sid> {
+        let known = self.local.election.members_on_apache().iter().copied();
+        known
+            .filter(|sid| self.local.ensemble.is_member(*sid))
+            .collect()
     }
 
     /// The last transaction that this server knows to be committed, which the shell records outside the log.

@@ -262,7 +262,7 @@ impl Cluster {
             auth: self.auth.clone(),
             session_modes: self.sessions,
             session_secret: (self.protects_sessions && !self.like_apache.contains(&sid.0))
-                .then_some(zk_core::config::SessionSecret([sid.0 as u8; _])),
+                .then_some(zk_core::config::SessionSecret([sid.0.to_le_bytes()[0]; _])),
             node_settings: self.kinds,
             roll_over_at: self.roll_over_at,
             observer_masters: self.observer_masters,

@@ -112,11 +112,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         configured_client_port: admin.context.active_settings().settings.client_port,
         disk_lag_txns: s.disk_lag.txns,
         disk_lag_ms: s.disk_lag.ms(now),
-        learners: if leads {
-            s.learners.iter().map(learner).collect()
-        } else {
-            Vec::new()
-        },
+        learners: s.learners.iter().filter(|_| leads).map(learner).collect(),
         election: s.election.as_ref().map(|e| election_page(e, now)),
         leader_changes: (!s.standalone).then(|| admin.context.history.leader_changes()),
         peer_failures: peer_failures(admin),

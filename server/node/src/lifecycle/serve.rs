@@ -175,7 +175,7 @@ async fn run_components(
     // Open the admin port before loading the data directory, so that the liveness probe passes during a long load.
     let admin = Arc::new(admin);
     http::serve(admin.clone()).await?;
-    let (mut peer, storage) = read_data(&admin, &staged, storage)?;
+    let (mut peer, storage) = read_data(&admin, &core, &staged, storage)?;
     let client_ports = clients::open(context).await?;
 
     let (peer_tx, peer_rx) = mpsc::channel(QUEUE_LEN);
@@ -279,10 +279,11 @@ fn start_keepalive(s: &Settings, has_peers: bool) -> std::io::Result<Arc<Keepali
 /// Loads the data directory, creates the core from the recovered state, and publishes the first status.
 fn read_data(
     admin: &AdminContext,
+    core: &CoreHandle,
     staged: &StagedRestore,
     storage: Storage<StdFs>,
 ) -> Result<(Peer, Storage<StdFs>), ServeError> {
-    let (context, core) = (&admin.context, &admin.core);
+    let context = &admin.context;
     let (clock, settings) = (context.clock, &context.settings);
     let opened = disk::read(storage, settings, clock, &core.load_progress)?;
     if let Some(sid) = settings.own_id() {

@@ -74,8 +74,7 @@ impl Prep<'_> {
             return Err(refused(ErrorCode::ReconfigDisabled, why));
         }
         if settings.needs_super && !is_super(self.context.auth) {
-            let why =
-                "with skipACL, only an administrator may change the members; use quorate members";
+            let why = "with skipACL, this needs an administrator; use quorate members";
             return Err(refused(ErrorCode::ReconfigDisabled, why));
         }
         let writes = self.context.session_check.write;
