@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
+use quorate_testkit::peers::config::Role;
+use quorate_testkit::peers::{Ensemble, Kind, Server, Settings, four_letter, wait_for};
 
 use super::reply::Normalizer;
 use super::script::{ConnectTarget, Line, Step};
@@ -62,13 +63,25 @@ impl Pair {
             Ensemble::configured(&vec![right; servers], settings)?,
         ];
         for ensemble in &mut ensembles {
+            let line = |server: &Server| {
+                server
+                    .ports
+                    .member_line(server.id)
+                    .with_role(Role::Participant)
+            };
+            let lines = ensemble
+                .servers
+                .iter()
+                .map(|server| format!("{}\n", line(server)));
+            let config = match servers {
+                1 => String::new(),
+                _ => lines.chain(["version=0".to_owned()]).collect(),
+            };
+            let snapshot = super::snapshot::build(counter, &config, earliest);
             for server in &ensemble.servers {
                 let directory = server.data_directory().join("version-2");
                 fs::create_dir_all(&directory)?;
-                fs::write(
-                    directory.join("snapshot.2"),
-                    super::snapshot::with_counter(counter),
-                )?;
+                fs::write(directory.join("snapshot.2"), &snapshot)?;
             }
             ensemble.start_all()?;
         }

@@ -3,7 +3,10 @@
 //! znodes. The format is that of Apache's `FileSnap` and `DataTree`.
 
 /// Builds a snapshot with the built-in znodes, and a znode `/o` whose count of created children is `counter`.
-pub(super) fn with_counter(counter: i32) -> Vec<u8> {
+///
+/// `config` is the data of `/zookeeper/config`, written at `time_ms`; empty for a standalone server. Apache writes that znode
+/// only into a new tree.
+pub(super) fn build(counter: i32, config: &str, time_ms: i64) -> Vec<u8> {
     let mut out = b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff".to_vec();
     // No session, and one ACL: its reference, one entry, and the permission READ.
     out.extend([0, 1, 0, 1, 1, 1].map(i32::to_be_bytes).concat());
@@ -18,12 +21,24 @@ pub(super) fn with_counter(counter: i32) -> Vec<u8> {
     ];
     for (path, creations) in nodes {
         put(&mut out, path.as_bytes());
-        put(&mut out, b"");
+        let data = if path == "/zookeeper/config" {
+            config
+        } else {
+            ""
+        };
+        put(&mut out, data.as_bytes());
         // The ACL reference -1 means the open ACL.
         let acl: i64 = if path == "/zookeeper/config" { 1 } else { -1 };
         out.extend_from_slice(&acl.to_be_bytes());
-        // czxid, mzxid, ctime, mtime, version.
-        out.extend_from_slice(&[0; 36]);
+        // czxid, mzxid, ctime.
+        out.extend_from_slice(&[0; 24]);
+        let (mtime, version): (i64, i32) = if data.is_empty() {
+            (0, 0)
+        } else {
+            (time_ms, -1)
+        };
+        out.extend_from_slice(&mtime.to_be_bytes());
+        out.extend_from_slice(&version.to_be_bytes());
         out.extend_from_slice(&i32::to_be_bytes(creations));
         // aversion, ephemeralOwner, pzxid.
         out.extend_from_slice(&[0; 20]);

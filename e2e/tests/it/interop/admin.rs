@@ -73,9 +73,15 @@ fn ask_all(kind: Kind) -> Result<(Responses, Responses)> {
     client.get("/mine", true)?;
     let mut http = Responses::new();
     for name in COMMANDS.iter().chain(&["monitor", "environment"]) {
+        // Compare the refusal of a snapshot, which Quorate gives only to a remote caller.
+        let header = if *name == "snapshot" {
+            "Via: proxy\r\n"
+        } else {
+            ""
+        };
         http.insert(
             (*name).to_owned(),
-            get(admin, &format!("/commands/{name}"))?,
+            get_with(admin, &format!("/commands/{name}"), header)?,
         );
     }
     http.insert("index".to_owned(), get(admin, "/commands")?);
@@ -89,9 +95,16 @@ fn ask_all(kind: Kind) -> Result<(Responses, Responses)> {
 
 /// Sends an HTTP GET request, and returns the response body.
 pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
+    get_with(address, path, "")
+}
+
+fn get_with(address: SocketAddr, path: &str, header: &str) -> Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, LIMIT)?;
     stream.set_read_timeout(Some(LIMIT))?;
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.0\r\nHost: localhost\r\n{header}\r\n"
+    )?;
     let mut answer = Vec::new();
     stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer)?;
     let text = String::from_utf8_lossy(&answer).into_owned();

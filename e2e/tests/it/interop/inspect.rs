@@ -48,7 +48,7 @@ fn nodes(text: &str) -> BTreeSet<String> {
 
 /// Removes the multi that creates the session key from the dump of a log, because Apache prints the parts of a multi as raw bytes.
 fn without_session_key(dump: &str) -> String {
-    let first = dump.split_once(" zxid 0x1 multi create:/zookeeper/tenants");
+    let first = dump.split_once(" zxid 0x1 multi ");
     let parts = first.and_then(|(before, rest)| Some([before, rest.split_once(" zxid 0x2 ")?.1]));
     parts.map_or_else(|| dump.to_owned(), |parts| parts.concat())
 }
