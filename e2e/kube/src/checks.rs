@@ -140,6 +140,7 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     if long.iter().any(|check| check.name.starts_with("tenants::")) {
         applications::jars(progress, "solr")?;
         applications::jars(progress, "kafka")?;
+        quorate_testkit::peers::programs::clickhouse_server()?;
     }
     if long
         .iter()
