@@ -38,9 +38,9 @@ fn client_that_has_disconnected_and_its_path_are_shown_as_text() -> Result<()> {
         Ok(())
     })?;
     let (_, metrics) = get(admin, "/metrics", None)?;
-    // Besides the sets, there are the session key, one create, two new sessions and one close.
+    // Besides the sets, there is one create, two new sessions and one close.
     ensure!(
-        metrics.contains("zk_write_duration_seconds_count 605\n"),
+        metrics.contains("zk_write_duration_seconds_count 604\n"),
         "{metrics}"
     );
     browser.resize(360, 740, true)?;
