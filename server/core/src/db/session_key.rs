@@ -19,6 +19,13 @@ impl Database {
         self.session_key().is_some_and(|key| key.is_on)
     }
 
+    /// Whether `session` is unknown, and its password is derived from a key that this state does not have.
+    pub(crate) fn lacks_key_for(&self, session: SessionId) -> bool {
+        SessionKey::covers(session)
+            && self.session_key().is_none()
+            && self.session_timeout_ms(session).is_none()
+    }
+
     /// Returns the password with which a client resumes `session`.
     pub(crate) fn session_password(&self, session: SessionId) -> [u8; PASSWORD_LEN] {
         let Some(key) = SessionKey::covers(session)

@@ -7,7 +7,7 @@
 use zk_wire::client::keeper::KeeperWrite;
 use zk_wire::client::request::{CreateOp, CreateRequest};
 use zk_wire::client::{ConnectRequest, ConnectResponse, ErrorCode, MultiOp, OpCode, Request};
-use zk_wire::{SessionId, Xid};
+use zk_wire::{SessionId, Xid, Zxid};
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
@@ -136,6 +136,18 @@ impl Peer {
         if read_only && !local.may_read_without_quorum(session) {
             let why = "a session with ephemeral znodes cannot continue on a read-only server";
             local.clients.close(conn, why, out);
+            return;
+        }
+        // A client that has seen no transaction is not protected from a learner that lags behind the session key.
+        if matches!(self.role, Role::Learner(_))
+            && request.last_zxid_seen == Zxid::ZERO
+            && local.db.lacks_key_for(session)
+        {
+            local.clients.close(
+                conn,
+                "this server has not received the session key yet",
+                out,
+            );
             return;
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.

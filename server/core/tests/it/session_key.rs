@@ -3,7 +3,7 @@
 use zk_wire::client::ConnectResponse;
 use zk_wire::client::connect::session_password;
 
-use crate::cluster::Cluster;
+use crate::cluster::{ClientEvent, Cluster};
 
 const THREE: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888";
 
@@ -60,10 +60,30 @@ fn first_session_of_a_follower_is_protected_although_the_key_is_not_committed_ye
     let follower = follower.unwrap();
     let conn = c.begin_to_connect(follower, None);
     c.run(1000);
-    let Some(crate::cluster::ClientEvent::Frame(frame)) = c.take(conn).into_iter().next() else {
+    let Some(ClientEvent::Frame(frame)) = c.take(conn).into_iter().next() else {
         panic!("no response");
     };
     assert!(is_protected(&ConnectResponse::decode(frame).unwrap()));
+}
+
+#[test]
+fn follower_without_the_key_does_not_call_a_protected_session_expired() {
+    let mut keyed = started(|_| ());
+    keyed.run(1000);
+    let (_, session) = keyed.connect(1, None);
+    let mut c = started(|c| c.protects_sessions = false);
+    c.run(1000);
+    let leader = c.leader().unwrap();
+    for (sid, is_refused) in [(leader % 3 + 1, false), (leader, true)] {
+        let conn = c.begin_to_connect(sid, Some(&session));
+        c.run(0);
+        let first = c.take(conn).remove(0);
+        assert_eq!(
+            matches!(first, ClientEvent::Frame(_)),
+            is_refused,
+            "{first:?}"
+        );
+    }
 }
 
 #[test]
