@@ -75,7 +75,7 @@ pub struct Plan {
 /// never reached, or resources are not released at the end.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let memory_max = plan.memory << 20;
-    let mut parts = match plan.only.as_slice() {
+    let parts = match plan.only.as_slice() {
         [] => PressureKind::ALL.to_vec(),
         only => only.to_vec(),
     };
@@ -92,10 +92,9 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         Err(error) => {
             progress.say(format!(
                 "no control groups ({error:#}): the servers are given the limits that follow from {} MiB, and \
-                 their memory is measured; long requests, whose room has no setting, are left out",
+                 their memory is measured",
                 plan.memory
             ));
-            parts.retain(|part| *part != PressureKind::Requests);
             let share = memory_max / 8;
             let keys = ["quorate.replies.bytesMax", "quorate.watches.bytesMax"];
             (Vec::new(), keys.map(|key| format!("{key}={share}")).into())
@@ -181,8 +180,7 @@ fn apply_pressure(
     let (sessionless, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
         .iter()
         .partition(|part| **part == PressureKind::Silent);
-    // Start the watch load first. A watch on a long path is a large request, and would queue behind the large requests that
-    // another load leaves half-sent.
+    // Start the watch load first, because the other loads use up the sessions.
     let (watchers, clients): (Vec<PressureKind>, Vec<PressureKind>) = clients
         .iter()
         .partition(|part| **part == PressureKind::Watches);

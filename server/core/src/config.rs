@@ -192,8 +192,8 @@ impl Default for HoldSettings {
 /// Limits on the memory that clients can consume on this server. Requests beyond a limit are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientLimits {
-    /// The budget for the unread replies and notifications of all clients. Also the most that the core may produce
-    /// while it handles one input, such as a commit that unblocks many reads.
+    /// The most bytes of replies and notifications that the core may produce while it handles one input, such as a
+    /// commit that unblocks many reads. Slow clients may together keep three times as much alive.
     pub replies_bytes: u64,
     /// The other limits of flow control.
     pub flow: FlowLimits,
@@ -218,9 +218,9 @@ pub struct ClientLimits {
 /// The limits on requests that a server has read and not answered yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FlowLimits {
-    /// The budget for the requests of all clients.
+    /// The budget for all requests that wait for the server.
     pub requests_bytes: u64,
-    /// The send window: a connection's read requests wait while this many bytes or more are queued for its socket.
+    /// The send window: a connection's read requests wait while this many bytes of replies are queued for its socket.
     pub window_bytes: u64,
     /// This server's share of `globalOutstandingLimit`, from which the first request of each connection is exempt.
     pub outstanding: u64,

@@ -160,7 +160,7 @@ impl Peer {
         self.handle_released(now, out);
         self.renew_leases(now, out);
         self.handle_released(now, out);
-        self.local.clients.admit_waiting(&self.local.db, out);
+        self.local.clients.settle_flow(out);
         if cfg!(debug_assertions) {
             self.check_invariants();
         }

@@ -17,6 +17,9 @@ pub(crate) const OVERHEAD_BYTES: usize = 16 + 4 + 68;
 /// The position of the error code in a reply header, behind the xid and the zxid.
 const ERROR_CODE: Range<usize> = 12..16;
 
+/// The reserved xid of all ping replies.
+pub(crate) const PING_XID: Xid = Xid(-2);
+
 /// A reply or a watch notification, without its length prefix. Its bytes are the concatenation of its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplyFrame(Parts);
@@ -145,6 +148,17 @@ impl ReplyFrame {
     #[must_use]
     pub fn is_event(&self) -> bool {
         matches!(self.0, Parts::Event(_))
+    }
+
+    /// Whether an application waits for the frame: it is neither a notification nor the reply to a ping.
+    pub(crate) fn is_awaited(&self) -> bool {
+        match &self.0 {
+            Parts::Whole(bytes) => {
+                bytes.len() != ERROR_CODE.end || !bytes.starts_with(&PING_XID.0.to_be_bytes())
+            }
+            Parts::Event(_) => false,
+            Parts::Shared(_) => true,
+        }
     }
 
     /// Whether the error code in the header is 0.

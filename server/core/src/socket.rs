@@ -4,6 +4,9 @@
 //! So a shell keeps two counters per socket, which tell it when the core must hear of the socket: a [`ReadCredit`] and a
 //! [`SendMeter`]. In between, the core's view differs from the truth by less than a constant.
 
+use std::collections::VecDeque;
+use std::ops::Range;
+
 use zk_wire::client::OpCode;
 
 use crate::config::FlowLimits;
@@ -17,7 +20,7 @@ pub const CREDIT_BYTES: u64 = 32 << 10;
 pub const ENTRY_LEN: usize = 512;
 pub(crate) const ENTRY_BYTES: u64 = ENTRY_LEN as u64;
 
-/// The progress of an upload after which a shell reports [`SocketEvent::Receiving`].
+/// The progress of an upload after which a shell repeats [`SocketEvent::Uploading`].
 pub const PROGRESS_BYTES: usize = 32 << 10;
 
 /// A connection with at least this many unsent bytes is *behind*. Less than that goes unreported.
@@ -39,7 +42,7 @@ pub fn request_bytes(len: usize, op: Option<OpCode>) -> u64 {
 pub const MULTI_READ_EXPANSION: u64 = 12;
 
 impl FlowLimits {
-    /// Whether a shell must report [`SocketEvent::Announced`] before it reads a frame of `len` bytes.
+    /// Whether a shell must report [`SocketEvent::Uploading`] before it reads a frame of `len` bytes.
     #[must_use]
     pub fn needs_announcement(&self, len: u64) -> bool {
         len > CREDIT_BYTES || self.large.is_some_and(|(threshold, _)| len > threshold)
@@ -49,11 +52,14 @@ impl FlowLimits {
 /// A shell's report on a client's socket.
 #[derive(Debug)]
 pub enum SocketEvent {
-    /// A frame of this length begins, which [`FlowLimits::needs_announcement`]. The shell reads no further until
-    /// [`SocketCommand::Admit`], and must then pass the frame to [`crate::Peer::handle`].
-    Announced(u64),
-    /// Another [`PROGRESS_BYTES`] of the announced frame have arrived.
-    Receiving,
+    /// A frame that [`FlowLimits::needs_announcement`] has begun, or has grown by [`PROGRESS_BYTES`]. The shell reads no
+    /// further until [`SocketCommand::Admit`], and may then read all that has arrived before it reports again.
+    Uploading {
+        /// The length of the frame.
+        len: u64,
+        /// The bytes that the shell holds of it.
+        received: u64,
+    },
     /// A complete frame of these [`request_bytes`] is not covered by the [`ReadCredit`]. The shell passes it on after
     /// [`SocketCommand::Admit`].
     Received(u64),
@@ -64,7 +70,7 @@ pub enum SocketEvent {
 /// The core's instruction for a client's socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SocketCommand {
-    /// Answers [`SocketEvent::Announced`] or [`SocketEvent::Received`].
+    /// Answers [`SocketEvent::Uploading`] or [`SocketEvent::Received`].
     Admit,
     /// The frame waits for `request_throttle_max_requests`. Sent at most once before its admission.
     Throttled,
@@ -77,6 +83,8 @@ pub enum SocketCommand {
 pub struct Unsent {
     /// The bytes that the socket has not accepted yet.
     pub bytes: u64,
+    /// The part of `bytes` that belongs to replies, except those to pings.
+    pub reply_bytes: u64,
     /// The memory of the queue, without the shared values.
     pub own_bytes: u64,
     /// The values that the queued replies shared with the tree when they were built.
@@ -86,7 +94,9 @@ pub struct Unsent {
 impl Unsent {
     /// Adds a frame that is queued as a whole.
     pub fn add(&mut self, frame: &ReplyFrame) {
-        self.bytes += frame.wire_bytes();
+        let bytes = frame.wire_bytes();
+        self.bytes += bytes;
+        self.reply_bytes += if frame.is_awaited() { bytes } else { 0 };
         self.own_bytes += frame.allocated_bytes() as u64;
         if let Some(value) = frame.shared_value() {
             self.own_bytes += ENTRY_BYTES;
@@ -137,6 +147,12 @@ impl ReadCredit {
 #[derive(Debug, Default)]
 pub struct SendMeter {
     unsent: u64,
+    /// The bytes that the socket has accepted.
+    written: u64,
+    /// The positions in the stream of the unsent notifications and ping replies.
+    notifications: VecDeque<Range<u64>>,
+    /// Invariant: the total length of `notifications`.
+    notification_bytes: u64,
     /// The last report, plus the frames that the core has output since.
     assumed: u64,
     was_behind: bool,
@@ -145,8 +161,20 @@ pub struct SendMeter {
 impl SendMeter {
     /// Counts a frame of an [`crate::Output::ToClient`].
     pub fn queued(&mut self, frame: &ReplyFrame) {
-        self.assumed += frame.wire_bytes();
-        self.queued_shared_read(frame);
+        let (start, bytes) = (self.written + self.unsent, frame.wire_bytes());
+        self.assumed += bytes;
+        self.unsent += bytes;
+        if !frame.is_awaited() {
+            self.notification_bytes += bytes;
+            match self
+                .notifications
+                .back_mut()
+                .filter(|last| last.end == start)
+            {
+                Some(last) => last.end += bytes,
+                None => self.notifications.push_back(start..start + bytes),
+            }
+        }
     }
 
     /// Counts the reply of a [`crate::SharedRead`], which the core does not count.
@@ -156,7 +184,18 @@ impl SendMeter {
 
     /// Counts bytes that the socket has accepted.
     pub fn written(&mut self, bytes: usize) {
-        self.unsent = self.unsent.saturating_sub(bytes as u64);
+        let bytes = self.unsent.min(bytes as u64);
+        self.unsent -= bytes;
+        self.written += bytes;
+        while let Some(first) = self
+            .notifications
+            .front_mut()
+            .filter(|first| first.start < self.written)
+        {
+            let end = first.end.min(self.written);
+            self.notification_bytes -= end - std::mem::replace(&mut first.start, end);
+            self.notifications.pop_front_if(|first| first.is_empty());
+        }
     }
 
     /// Whether a read may be tried with [`crate::Peer::read_shared`]. `own_bytes` is as in [`Unsent`].
@@ -175,6 +214,7 @@ impl SendMeter {
     pub fn report(&mut self, own_bytes: u64, values: Vec<SharedValue>) -> SocketEvent {
         let mut unsent = Unsent {
             bytes: self.unsent,
+            reply_bytes: self.unsent - self.notification_bytes,
             own_bytes,
             values,
         };
@@ -184,5 +224,45 @@ impl SendMeter {
             unsent.own_bytes = unsent.bytes;
         }
         SocketEvent::Unsent(unsent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use zk_wire::client::Response;
+
+    use super::*;
+    use crate::reply_frame::PING_XID;
+
+    #[test]
+    fn meter_reports_the_unsent_part_of_replies_without_notifications_and_ping_replies() {
+        let mut meter = SendMeter::default();
+        let (event, reply) = (
+            ReplyFrame::event(vec![1; 96].into()),
+            Bytes::from(vec![1; 46]).into(),
+        );
+        let ping = Response::Empty.encode(PING_XID, 0).into();
+        for frame in [&event, &ping, &reply, &event, &reply] {
+            meter.queued(frame);
+        }
+        let left = [0, 110, 20, 90, 50, 50].map(|bytes| {
+            meter.written(bytes);
+            let SocketEvent::Unsent(unsent) = meter.report(0, Vec::new()) else {
+                panic!("not a report");
+            };
+            (unsent.bytes, unsent.reply_bytes)
+        });
+        assert_eq!(
+            left,
+            [
+                (320, 100),
+                (210, 100),
+                (190, 90),
+                (100, 50),
+                (50, 50),
+                (0, 0)
+            ]
+        );
     }
 }

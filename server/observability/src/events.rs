@@ -349,13 +349,12 @@ fn log_keeper_writes(state: KeeperWrites) {
 /// Counts a decision of the flow control. The log line of a closed connection names the reason.
 fn record_flow(metrics: &Metrics, event: FlowEvent) {
     let limit = match event {
-        FlowEvent::Waits(Wait::Connection | Wait::Parked) => Limit::ConnectionRequests,
+        FlowEvent::Waits(Wait::Connection | Wait::Backlog) => Limit::ConnectionRequests,
         FlowEvent::Waits(Wait::Outstanding | Wait::Memory) => Limit::OutstandingRequests,
         FlowEvent::Waits(Wait::Throttle) => {
             metrics.request_throttle_wait_count.inc();
             Limit::Throttle
         }
-        FlowEvent::RepliesFull => Limit::RepliesBytes,
         FlowEvent::LargeRequestRejected => {
             metrics.large_requests_rejected.inc();
             Limit::LargeRequests
@@ -364,7 +363,10 @@ fn record_flow(metrics: &Metrics, event: FlowEvent) {
             metrics.slow_clients_closed.inc();
             Limit::UnreadReplies
         }
-        FlowEvent::Evicted => return metrics.slow_clients_closed.inc(),
+        FlowEvent::Evicted => {
+            metrics.slow_clients_closed.inc();
+            Limit::RepliesBytes
+        }
     };
     metrics.limits.count(limit);
 }

@@ -91,9 +91,9 @@ impl FlowMetrics {
         self.steps.on_request(&m.processors, conn, frame, times);
     }
 
-    /// Records the reply to the oldest pending request of `conn`.
-    pub fn on_reply(&mut self, m: &Metrics, conn: ConnId, now: Duration) {
-        self.steps.on_reply(&m.processors, conn, now);
+    /// Records the reply to the oldest pending request of `conn`, and returns the time at which its latency ends.
+    pub fn on_reply(&mut self, m: &Metrics, conn: ConnId, now: Duration) -> Duration {
+        self.steps.on_reply(&m.processors, conn, now)
     }
 
     /// Records the end of a step: the core has handled one input, and its outputs have been dispatched.

@@ -18,7 +18,7 @@ use crate::queue::Us;
 use crate::server::disk::Crash;
 use crate::workload::profile::Profile;
 use crate::workload::{Mode, Workload};
-use crate::world::World;
+use crate::world::{SLOW_NEIGHBOUR, World, slow_neighbour};
 use conditions::{ClientPlan, Conditions, DOWN_MAX_US, Incident, limits_us};
 
 /// Minimum duration of the degradation: more than the read timeout of the longest session.
@@ -39,6 +39,10 @@ impl World {
         self.note(|| format!("{conditions:?}"));
         self.run_until("the ensemble does not start", Self::all_joined)?;
         let plans = self.connect_clients(&conditions)?;
+        let busiest = plans.first().map(|plan| plan.server);
+        self.clients.insert(SLOW_NEIGHBOUR, slow_neighbour(busiest));
+        let (client, wake) = (SLOW_NEIGHBOUR, 0);
+        self.cx.q.after(0, Event::ClientWake { client, wake });
         self.degrade(&conditions);
         let now = self.cx.q.now();
         for plan in &plans {

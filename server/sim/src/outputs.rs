@@ -164,13 +164,13 @@ impl Process {
                 }
                 Output::ToClient { conn, frame } => {
                     self.note_frame(cx, sid, conn, &frame);
-                    self.queue_frame(cx, (sid, incarnation), conn, frame);
+                    self.queue_frame(cx, conn, frame);
                 }
                 Output::ClientSocket { conn, command } => {
                     trace(cx, "flow", sid, &conn.0.to_le_bytes(), || {
                         format!("{conn:?}: {command:?}")
                     });
-                    self.obey(cx, (sid, incarnation), conn, command);
+                    self.obey(cx, conn, command);
                 }
                 Output::CloseClient {
                     conn,
@@ -181,7 +181,7 @@ impl Process {
                     trace(cx, "unclient", sid, &conn.0.to_le_bytes(), || {
                         format!("{conn:?}: {why}")
                     });
-                    self.close_client(cx, sid, conn, is_reset);
+                    self.close_client(cx, conn, is_reset);
                 }
                 Output::Configs(configs) => {
                     let version = configs.committed.version.to_le_bytes();
@@ -189,7 +189,14 @@ impl Process {
                 }
                 Output::Read(read) => {
                     self.reads.push_back(read);
-                    let us = cx.dice.log_uniform(100, 50_000);
+                    let us = cx.dice.log_uniform(
+                        100,
+                        if cx.params.has_slow_cpu() {
+                            50_000
+                        } else {
+                            1_000
+                        },
+                    );
                     cx.q.after(us, Event::LargeReadDone { sid, incarnation });
                 }
                 Output::Discard(old) => drop(old),

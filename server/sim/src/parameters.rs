@@ -481,10 +481,16 @@ impl Parameters {
             operation: Operation::SlowClients,
             client_limits,
             clients: 1,
+            resets_xids: false,
             wide_workload: false,
             like_apache: BTreeSet::new(),
             ..self.for_degradation(dice)
         }
+    }
+
+    /// Whether large requests take exaggerated CPU time. In a run with slow clients, that would hide a wait for memory.
+    pub(crate) fn has_slow_cpu(&self) -> bool {
+        self.operation != Operation::SlowClients
     }
 
     /// Whether servers may crash at random file system calls.

@@ -8,6 +8,7 @@ mod client_port;
 pub(crate) mod client_socket;
 pub(crate) mod disk;
 pub(crate) mod settings;
+mod socket_buffer;
 pub(crate) mod sockets;
 
 use std::collections::VecDeque;
@@ -397,7 +398,7 @@ impl Server {
         process.disk.set_committed(process.peer.committed());
         let state = process.peer.database();
         process.snapshots.inject_isolation_bugs(state);
-        if let Some(us) = turn_us(&out)
+        if let Some(us) = turn_us(&out).filter(|_| cx.params.has_slow_cpu())
             && !std::mem::replace(&mut self.paused, true)
         {
             cx.q.after(us, Event::Resume { sid });

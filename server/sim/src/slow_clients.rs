@@ -8,7 +8,7 @@ use crate::client::application::{Application, Guarantee, Plan};
 use crate::client::behavior::Behavior;
 use crate::event::Event;
 use crate::fault_injection::links_between;
-use crate::invariants::flow_control::{DEADLOCK, wait_max_us};
+use crate::invariants::flow_control::{DEADLOCK, WAIT_MAX_US};
 use crate::invariants::{CheckResult, ensure};
 use crate::limits::AMPLE_BYTES;
 use crate::queue::Us;
@@ -97,8 +97,7 @@ impl World {
             timeout_ms: 20_000,
             bandwidth: FAST,
             holds_lock: false,
-            guarantee: Guarantee::PromptReplies,
-            wait_max_us: SETUP_MAX_US,
+            guarantee: Guarantee::StaysConnected,
             starts_at: 0,
         };
         self.applications = vec![Application::new(FIRST_ID, plan)];
@@ -123,10 +122,12 @@ impl World {
         let (dice, now) = (&mut self.operation_dice, self.cx.q.now());
         let mut behaviors = vec![Behavior::Owner, Behavior::Light, Behavior::Heavy];
         let budget = self.cx.params.client_limits.replies_bytes;
-        // Enough stalled readers to fill the reply budget again after each eviction.
+        // Enough stalled readers to reach the memory limit again after each reset.
         let crowd = if budget >= AMPLE_BYTES { 36 } else { 12 };
         for (behavior, counts) in [
             (Behavior::Cache, [0, 1, 1, 1]),
+            (Behavior::Watcher, [0, 0, 1, 4]),
+            (Behavior::SlowUpload, [0, 0, 1, 12]),
             (Behavior::Export, [0, 0, 1, 2]),
             (Behavior::Batch, [0, 0, 1, 1]),
             (Behavior::StalledReader, [0, 0, 0, crowd]),
@@ -134,26 +135,15 @@ impl World {
         ] {
             behaviors.extend(vec![behavior; dice.pick(&counts).unwrap_or(0)]);
         }
-        let count = |wanted: &[Behavior]| behaviors.iter().filter(|b| wanted.contains(b)).count();
-        let stalled_bytes: u64 = behaviors.iter().map(|b| b.stalled_bytes()).sum();
-        // When stalled clients fill a memory budget, the server spares a lock holder in an outage only if it uses at most a
-        // quarter of that budget. That holds for the replies of a `Cache`, but not for those of a `Batch`, nor for the requests
-        // of either. So staying connected is not required with a `Batch`, or if stalled uploads fill the request budget.
-        let has_room = budget >= AMPLE_BYTES
-            && (stalled_bytes == 0 || count(&[Behavior::Batch, Behavior::StalledUpload]) == 0)
-            && count(&[Behavior::Cache, Behavior::Batch]) < 2;
+        // At the memory limit, a slow client may be reset like a stalled one.
+        let has_room = budget >= AMPLE_BYTES && !behaviors.contains(&Behavior::StalledReader);
         let plan = |behavior: &Behavior| {
-            let is_slow = matches!(behavior, Behavior::Cache | Behavior::Export);
             // No outage while the server is frozen: it cannot reset the connection, so its kernel would deliver buffered
             // replies later than the session lease allows.
-            let has_outage =
-                (dice.percent(60) || stalled_bytes > 0) && failure != Some(Failure::Freeze);
+            let has_outage = dice.percent(60) && failure != Some(Failure::Freeze);
             let outage_at = now + calm_us + dice.between(0, 5_000_000);
             let outage_us = if failure.is_some() {
                 8_000_000
-            } else if stalled_bytes > 0 {
-                // Long enough that the server takes the client for one of its stalled neighbours.
-                OUTAGE_MAX_US
             } else {
                 dice.between(0, OUTAGE_MAX_US)
             };
@@ -166,37 +156,37 @@ impl World {
                 Behavior::Setup | Behavior::Owner | Behavior::Light | Behavior::Heavy => {
                     Guarantee::PromptReplies
                 }
-                Behavior::Cache | Behavior::Export | Behavior::Batch if has_room => {
-                    Guarantee::StaysConnected
-                }
-                Behavior::Cache | Behavior::Export | Behavior::Batch => Guarantee::KeepsSession,
                 Behavior::StalledReader | Behavior::StalledUpload => Guarantee::None,
+                _ if has_room => Guarantee::StaysConnected,
+                // The server stops reading a batch that exceeds a small limit, and its client reads nothing meanwhile.
+                Behavior::Batch if budget < AMPLE_BYTES => Guarantee::None,
+                Behavior::Cache
+                | Behavior::Watcher
+                | Behavior::SlowUpload
+                | Behavior::Export
+                | Behavior::Batch => Guarantee::KeepsSession,
             };
-            // The allowed wait grows with the memory that stalled clients hold. That does not apply to a `Light` client, whose
-            // requests need none of that memory.
-            let stalled_bytes = stalled_bytes * u64::from(*behavior != Behavior::Light);
-            // A `Batch` client sends all requests before it reads any reply. If they exceed both memory budgets, it blocks until
-            // its session times out, so allow it that much extra wait.
-            let overflows = *behavior == Behavior::Batch && budget < AMPLE_BYTES;
-            let overflow_us =
-                u64::from(overflows) * u64::from(behavior.timeout_ms().unsigned_abs()) * 1_000;
             Plan {
                 behavior: *behavior,
                 server,
                 timeout_ms: behavior.timeout_ms(),
-                bandwidth: if is_slow { slow } else { FAST },
+                bandwidth: if behavior.has_slow_link() { slow } else { FAST },
                 // A `Batch` client imitates a busy kazoo client, which learns of a lost lock only from a connection reset. A
                 // frozen server cannot send one, so the client takes no lock in such runs.
                 holds_lock: match behavior {
                     Behavior::Batch => failure != Some(Failure::Freeze),
-                    Behavior::Light | Behavior::Heavy | Behavior::Cache | Behavior::Export => true,
+                    Behavior::Light
+                    | Behavior::Heavy
+                    | Behavior::Cache
+                    | Behavior::Watcher
+                    | Behavior::Export => true,
                     Behavior::Setup
                     | Behavior::Owner
+                    | Behavior::SlowUpload
                     | Behavior::StalledReader
                     | Behavior::StalledUpload => false,
                 },
                 guarantee,
-                wait_max_us: wait_max_us(stalled_bytes, budget) + overflow_us,
                 starts_at: now + LEAD_US + dice.between(0, 1_000_000),
             }
         };
@@ -256,12 +246,13 @@ impl World {
     }
 
     fn check_deadlock(&self) -> CheckResult {
-        for application in self.applications.iter().filter(|app| app.is_blocked()) {
+        let must_move =
+            |app: &&Application| app.is_blocked() && app.plan.guarantee > Guarantee::None;
+        for application in self.applications.iter().filter(must_move) {
             let link = application
                 .stream()
                 .and_then(|stream| self.cx.slow_links.get(&stream));
-            let is_moving = link
-                .is_none_or(|link| self.cx.q.now() < link.moved_at + application.plan.wait_max_us);
+            let is_moving = link.is_none_or(|link| self.cx.q.now() < link.moved_at + WAIT_MAX_US);
             ensure(is_moving, DEADLOCK, || {
                 format!(
                     "the server does not read a client that waits to send: {:?}",

@@ -1,7 +1,7 @@
 //! A client's TCP connection with finite socket buffers, a bandwidth and outages.
 //!
 //! The model counts bytes, and hands over a frame when its last byte is read. The connections of other clients are
-//! streams of `net.rs`, which accept any number of bytes.
+//! streams of `net.rs`, which are paced at the server's end (`server/socket_buffer.rs`).
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::queue::Us;
 
 /// The size of a send buffer and of a receive buffer, scaled down like the bandwidths.
-const BUFFER_BYTES: u64 = 8 << 10;
+pub(crate) const BUFFER_BYTES: u64 = 8 << 10;
 
 /// The length prefix of a frame.
 const PREFIX_BYTES: u64 = 4;
@@ -72,8 +72,13 @@ impl Pipe {
 
     /// Reads the available bytes of the next frame, and returns it if it is complete.
     pub(crate) fn read(&mut self) -> Option<Bytes> {
+        self.read_part(|available| available)
+    }
+
+    /// Like [`Pipe::read`], but `allowed` selects how many of the available bytes are read.
+    pub(crate) fn read_part(&mut self, allowed: impl FnOnce(u64) -> u64) -> Option<Bytes> {
         let missing = wire_bytes(self.frames.front()?) - self.read;
-        let bytes = missing.min(self.unread);
+        let bytes = allowed(missing.min(self.unread));
         self.unread -= bytes;
         self.read = if bytes == missing {
             0

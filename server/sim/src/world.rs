@@ -36,6 +36,7 @@ use crate::server::disk::{Crash, Interrupt};
 use crate::sim_bug::SimBug;
 use crate::trace::Trace;
 use crate::vote_move::VoteMove;
+use crate::workload::profile::Profile;
 use crate::workload::{Mode, Workload};
 use crate::writer::Writer;
 
@@ -54,6 +55,9 @@ const READ_BACK_MAX_US: Us = 5_000_000;
 
 /// The ids of the clients that behave like ClickHouse, in runs with Keeper's extensions.
 const KEEPER_CLIENTS: [u8; 2] = [20, 21];
+
+/// The id of the client that sends long requests and gets long replies over a slow link, beside the other clients.
+pub(crate) const SLOW_NEIGHBOUR: u8 = 25;
 
 /// The complete state of one simulation run: servers, clients and active faults.
 pub(crate) struct World {
@@ -738,6 +742,9 @@ fn initial_clients(cx: &mut Context) -> BTreeMap<u8, Client> {
         );
         clients.insert(id, Client::new(id, 1_000, workload, None));
     }
+    if params.clients > 0 {
+        clients.insert(SLOW_NEIGHBOUR, slow_neighbour(None));
+    }
     if params.keeper != Rollout::Off {
         for id in KEEPER_CLIENTS {
             // A server without a leader keeps a connection open for at most half of the session timeout. Long timeouts let more
@@ -748,6 +755,13 @@ fn initial_clients(cx: &mut Context) -> BTreeMap<u8, Client> {
         }
     }
     clients
+}
+
+/// Creates the client [`SLOW_NEIGHBOUR`], which uses any server unless it is `pinned`.
+pub(crate) fn slow_neighbour(pinned: Option<u8>) -> Client {
+    let mut workload = Workload::script([]);
+    workload.set_mode(Mode::Steady(Profile::LongReads));
+    Client::new(SLOW_NEIGHBOUR, 1_600, workload, pinned)
 }
 
 fn describe_world(servers: &BTreeMap<u8, Server>, clients: &BTreeMap<u8, Client>) -> String {

@@ -164,6 +164,12 @@ impl Connection {
         })
     }
 
+    /// Returns the socket, for bytes that are no whole request.
+    #[must_use]
+    pub fn socket(&self) -> &TcpStream {
+        self.stream.socket()
+    }
+
     /// Whether the server refused the session.
     #[must_use]
     pub fn refused(&self) -> bool {

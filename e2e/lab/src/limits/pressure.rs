@@ -37,14 +37,14 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Number of idle connections to each port.
 const SILENT: usize = 400;
 
-/// Number of clients that send only half of a large request.
-const HALVES: usize = 100;
+/// Number of clients that never complete a large request. In 512 MiB, they reach the limit for slow clients.
+const INCOMPLETE: usize = 240;
 
 /// Number of concurrent snapshot downloads.
 const DOWNLOADS: usize = 50;
 
-/// Number of clients that never read their replies.
-const NOT_READING: usize = 16;
+/// Number of clients that never read their replies. In 512 MiB, they reach the limit for slow clients.
+const NOT_READING: usize = 32;
 
 /// Number of writes in one pipelined batch of the client that keeps writing while the ensemble has no leader.
 const PIPELINED: usize = 50;
@@ -83,10 +83,9 @@ impl PressureKind {
     /// The limit that this load must reach, as named in the metric `zk_limit_reached_*_total`.
     pub(super) fn limit(self) -> Option<&'static str> {
         match self {
-            Self::Unread => Some("replies_bytes"),
+            Self::Unread | Self::Requests => Some("replies_bytes"),
             Self::Watches => Some("watches_bytes"),
             Self::Sessions => Some("sessions"),
-            Self::Requests => Some("outstanding_requests"),
             Self::Downloads => Some("snapshot_downloads"),
             // No particular limit is expected for these loads, because the one that they reach first depends on the machine.
             Self::Silent | Self::Held => None,
@@ -100,7 +99,7 @@ impl PressureKind {
             Self::Watches => watches(target, stop),
             Self::Sessions => sessions(target, stop),
             Self::Downloads => downloads(target, stop),
-            Self::Requests => requests(target.client, stop),
+            Self::Requests => requests(target.client, INCOMPLETE, stop),
             Self::Held => writes(target, stop),
         }
     }
@@ -308,8 +307,8 @@ fn downloads(target: &Target, stop: &AtomicBool) -> u64 {
     })
 }
 
-/// Keeps sessions open that each stall before the last byte of a large request.
-pub(crate) fn requests(server: SocketAddr, stop: &AtomicBool) -> u64 {
+/// Keeps `count` sessions open that each stall before the last byte of a large request.
+pub(crate) fn requests(server: SocketAddr, count: usize, stop: &AtomicBool) -> u64 {
     let whole = Request::SetData {
         path: LARGE_PATH.to_owned(),
         data: Some(vec![b'y'; LARGE_LEN].into()),
@@ -319,7 +318,7 @@ pub(crate) fn requests(server: SocketAddr, stop: &AtomicBool) -> u64 {
     half.truncate(half.len() - 1);
     let mut all = Vec::new();
     rounds(stop, || {
-        refill(&mut all, HALVES, || {
+        refill(&mut all, count, || {
             let mut stream = session(server, SESSION)?;
             // The write may time out, because the server limits how many large requests it reads at once.
             match stream.write_all(&half) {

@@ -24,7 +24,7 @@ use crate::lab::{Lab, Mix};
 use crate::limits::cgroup::Cgroup;
 use crate::limits::pressure::{self, LARGE_LEN, LARGE_PATH};
 
-/// Memory limit of each Quorate server in bytes. It is low enough that the stalled sessions exhaust the server's buffer budgets.
+/// Memory limit of each Quorate server in bytes. The stalled sessions take most of its limit for slow clients.
 const MEMORY: u64 = 512 << 20;
 
 /// Bandwidth of each holder's link, in each direction.
@@ -54,6 +54,9 @@ const WRITES: (usize, usize) = (3, 700_000);
 
 /// Number of extra sessions that never read their replies, on the server to which the lock-holding clients are connected.
 const NOT_READING: usize = 12;
+
+/// Number of extra sessions on that server that never complete a large request.
+const INCOMPLETE: usize = 100;
 
 /// A client that holds a lock: its name, which is also the lock's name, its library and its network namespace.
 #[derive(Debug, Clone, Copy)]
@@ -140,7 +143,7 @@ fn beside_stalled_neighbours(server: SocketAddr, work: impl FnOnce() -> Result<(
     thread::scope(|scope| {
         let refill = || pressure::refill(&mut readers, NOT_READING, open_reader);
         let neighbours = [
-            scope.spawn(|| pressure::requests(server, &stop)),
+            scope.spawn(|| pressure::requests(server, INCOMPLETE, &stop)),
             scope.spawn(|| pressure::rounds(&stop, refill)),
         ];
         let outcome = work();

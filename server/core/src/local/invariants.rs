@@ -10,6 +10,7 @@ impl Local {
         self.epochs.check_invariants();
         self.custody.check_invariants();
         self.ensemble.check_invariants();
+        self.clients.check_invariants();
         assert!(self.changes.is_empty(), "changes outlive their transaction");
         let (last, floor) = (self.log.last(), self.custody.floor());
         assert!(

@@ -51,7 +51,11 @@ impl Peer {
                 local.cfg.session_grace_ms()
             }
         };
-        let Some(touches) = local.clients.begin_renewal(&local.db, grace_ms.into()) else {
+        let Some(touches) =
+            local
+                .clients
+                .begin_renewal(&local.db, grace_ms.into(), local.cfg.tick_ms)
+        else {
             return;
         };
         match &mut self.role {

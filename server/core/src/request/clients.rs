@@ -35,7 +35,7 @@ use bytes::Bytes;
 use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
-use account::Account;
+use account::{Account, memory_of};
 use audit::Auditor;
 use backlog::{Backlog, BacklogTotals};
 use conn::{Conn, KeeperUse, PendingRequest};
@@ -43,7 +43,7 @@ use deferred::Deferred;
 use fairness::Scheduler;
 pub(crate) use fairness::WINDOW_EXPENSIVE;
 use flow::Flow;
-use lease::{FrameKind, Renewals};
+use lease::{FrameKind, Lease, Renewals};
 pub(crate) use submission::{ReleasedRequests, Submission, SubmissionKind};
 pub(crate) use suspension::{HandshakeRetry, ResumeGuarantees};
 
@@ -53,9 +53,13 @@ use crate::io::{CloseCause, ConnId, Output, Outputs};
 use crate::namespaces::NamespaceCache;
 use crate::request::auth;
 use crate::sasl::{DigestMd5, NONCE_LEN, Service};
+use crate::socket::request_bytes;
 use crate::time::Mono;
 use crate::virtual_nodes::VirtualNodes;
 use crate::watch::SharedWatchTable;
+
+/// Maximum number of connections and unanswered requests at which their invariants are checked after each input.
+const CHECKED_MAX: u64 = 500;
 
 /// The transport-level details of a client that is connecting.
 #[derive(Debug)]
@@ -222,11 +226,43 @@ impl Clients {
         let waiting = || {
             self.conns
                 .values()
-                .map(|c| (c.queue.len() + c.deferred.frames.len()) as u64)
+                .map(|c| (c.queue.len() + c.deferred.frames().len()) as u64)
                 .sum::<u64>()
         };
         debug_assert_eq!(self.pending_requests, waiting());
-        (self.pending_requests).saturating_sub(self.flow.parked_requests())
+        (self.pending_requests).saturating_sub(self.flow.total.parked)
+    }
+
+    /// Whether `globalOutstandingLimit` is reached.
+    pub(crate) fn is_saturated(&self) -> bool {
+        self.flow.total.in_progress >= self.flow.limits.outstanding
+    }
+
+    /// Lowers the memory limits of the flow control to what `bytes` of free memory allow, or restores them.
+    pub(crate) fn set_free_memory(&mut self, bytes: u64) {
+        self.flow.set_limits(&self.limits, bytes);
+    }
+
+    /// Returns the time of the next [`Clients::check_flow`].
+    pub(crate) fn flow_deadline(&self) -> Option<Mono> {
+        self.flow.check_at
+    }
+
+    /// Recomputes the sums of the flow control, unless that would make a debug build too slow to serve its clients.
+    pub(crate) fn check_invariants(&self) {
+        if self.conns.len() as u64 + self.pending_requests > CHECKED_MAX {
+            return;
+        }
+        self.flow.check_invariants(self.conns.iter());
+        for conn in self.conns.values() {
+            conn.account.check_invariants();
+            let withheld = conn.lease.as_ref().map_or(0, Lease::withheld_bytes);
+            assert_eq!(conn.account.withheld_bytes, withheld);
+            assert_eq!(
+                conn.deferred.bytes(),
+                conn.deferred.frames().iter().map(memory_of).sum()
+            );
+        }
     }
 
     /// Registers a new connection for a new or existing session, and closes the session's previous connection to this
@@ -278,7 +314,8 @@ impl Clients {
             queue: VecDeque::with_capacity(1),
             behind_read: None,
         };
-        self.flow.received(id, &mut conn, None, self.now);
+        conn.account.add_request(request_bytes(0, None));
+        self.flow.update(id, &mut conn, self.now);
         self.conns.insert(id, conn);
     }
 
@@ -373,11 +410,11 @@ impl Clients {
         if let Some(mut conn) = self.conns.remove(&id) {
             self.auditor.connection_closed(&conn, out);
             self.backlog_totals.take(&mut conn.backlog);
-            if let Some(lease) = &mut conn.lease {
+            if let Some(lease) = &conn.lease {
                 self.renewals.forget(id, lease);
             }
             self.established -= u64::from(conn.established);
-            self.pending_requests -= (conn.queue.len() + conn.deferred.frames.len()) as u64;
+            self.pending_requests -= (conn.queue.len() + conn.deferred.frames().len()) as u64;
             self.scheduler.unschedule(id, &mut conn.deferred);
             self.flow.forget(id, &conn.account);
             if self.by_session.get(&conn.session) == Some(&id) {

@@ -1,7 +1,7 @@
-//! Estimates the CPU cost and the transaction size of a request before it is executed.
+//! Estimates the CPU cost of a request, and the size of its transaction or reply, before it is executed.
 //!
 //! The unit of cost is the time to copy one byte, roughly a nanosecond. Estimated costs affect only the scheduling of
-//! requests (`clients/fairness.rs`). Estimated sizes are upper bounds, and decide whether a write is refused.
+//! requests (`clients/fairness.rs`). Estimated transaction sizes are upper bounds, and decide whether a write is refused.
 
 use bytes::Bytes;
 use zk_wire::client::keeper::{KeeperRead, KeeperWrite, ListFilter, ReadKind};
@@ -12,6 +12,7 @@ use super::acl::authenticated;
 use super::guard;
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, Node, acl_weight, parent_of};
+use crate::reply_frame::OVERHEAD_BYTES;
 
 /// A request up to this cost is cheap: it is executed on arrival instead of being deferred.
 pub(crate) const CHEAP_MAX: u64 = 64 << 10;
@@ -158,6 +159,28 @@ impl Estimator<'_> {
             }
             Request::Ping => 0,
         }
+    }
+
+    /// Estimates the size of the reply to a request that needs no transaction. Lists are counted up to [`CHEAP_MAX`].
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the cost includes copying the reply"
+    )]
+    pub(crate) fn reply_bytes(self, request: &Request) -> u64 {
+        OVERHEAD_BYTES as u64
+            + match request {
+                Request::GetData { path, .. } => {
+                    self.db.node(path).map_or(0, |node| node.data_len())
+                }
+                Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } => {
+                    capped_sum(
+                        self.db.child_name_lens(path).map(|len| 4 + len as u64),
+                        CHEAP_MAX,
+                    )
+                }
+                Request::Exists { .. } | Request::GetAllChildrenNumber { .. } => 0,
+                _ => self.cost(request),
+            }
     }
 
     /// Returns an upper bound on the size of a request's transaction. Does not cover reconfig, restore,

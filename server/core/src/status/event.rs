@@ -115,22 +115,20 @@ pub enum ClientLimit {
 pub enum FlowEvent {
     /// The server stops reading a connection.
     Waits(Wait),
-    /// The budget for replies has become full.
-    RepliesFull,
     /// A connection is closed for `largeRequestMaxBytes`.
     LargeRequestRejected,
     /// A connection is closed because its client has stopped reading.
     Stalled,
-    /// A connection is closed because it holds the largest part of a full budget.
+    /// A connection is closed because slow clients have reached their memory limit.
     Evicted,
 }
 
 /// The limit for which the server does not read a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wait {
-    /// The memory of the connection's requests that wait behind unread replies.
-    Parked,
-    /// The memory of all requests.
+    /// The memory of the connection's unread replies, and of the requests that wait behind them.
+    Backlog,
+    /// The memory of all requests that wait for the server.
     Memory,
     /// The number of requests in progress on the connection.
     Connection,

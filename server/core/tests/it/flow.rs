@@ -1,8 +1,8 @@
-//! Tests the flow control: when reads run, when sockets are read, and which connection is closed when a memory budget is full.
+//! Tests the flow control: when reads run, when sockets are read, and which connection is reset at the memory limit.
 
 use zk_core::config::{ClientLimits, FlowLimits};
 use zk_core::socket::{SocketCommand, SocketEvent, Unsent};
-use zk_core::{ConnId, Input, SHED_REASON, ShedScope};
+use zk_core::{ConnId, Input, MemoryPressure, SHED_REASON, ShedScope};
 use zk_wire::Sid;
 use zk_wire::client::{ReadOp, Request};
 
@@ -10,6 +10,7 @@ use crate::cluster::{ClientEvent, Cluster};
 use crate::helpers::{THREE, create, exists};
 
 const VALUE_BYTES: usize = 100_000;
+/// The budget for requests, and a third of the limit for slow clients.
 const BUDGET: u64 = 1_000_000;
 const TIMEOUT_MS: u64 = 20_000;
 const EPHEMERAL: i32 = 1;
@@ -78,13 +79,57 @@ fn report(c: &mut Cluster, conn: ConnId, event: SocketEvent) {
     c.run(0);
 }
 
-fn unsent(bytes: u64, own_bytes: u64) -> SocketEvent {
-    let values = Vec::new();
+/// Returns a report on a send queue of `bytes`, of which `reply_bytes` are no notifications.
+fn unsent(bytes: u64, reply_bytes: u64) -> SocketEvent {
     SocketEvent::Unsent(Unsent {
         bytes,
-        own_bytes,
-        values,
+        reply_bytes,
+        own_bytes: bytes,
+        values: Vec::new(),
     })
+}
+
+fn uploading(len: u64, received: u64) -> SocketEvent {
+    SocketEvent::Uploading { len, received }
+}
+
+/// Returns a write whose notification is about 10 kB long.
+fn touch_watched() -> Request {
+    let (path, data, version) = (format!("/0/{}", "x".repeat(10_000)), None, -1);
+    Request::SetData {
+        path,
+        data,
+        version,
+    }
+}
+
+/// Connects a lock holder with a recursive watch that [`touch_watched`] fires. Its socket accepts nothing.
+fn watcher(c: &mut Cluster, writer: ConnId, lock: &str) -> ConnId {
+    let watched = touch_watched().path().unwrap().to_owned();
+    c.send(1, writer, 50, create(&watched, 0));
+    let watch = Request::AddWatch {
+        path: path(0),
+        mode: 1,
+    };
+    let conn = slow(c, [(1, create(lock, EPHEMERAL)), (2, watch)]);
+    assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
+    report(c, conn, unsent(0, 0));
+    conn
+}
+
+fn notify(c: &mut Cluster, writer: ConnId, count: i32) {
+    c.send_all(
+        1,
+        writer,
+        (100..100 + count).map(|xid| (xid, touch_watched())),
+    );
+    c.run(0);
+    c.take(writer);
+}
+
+fn is_present(c: &mut Cluster, conn: ConnId, path: &str) -> bool {
+    c.send(1, conn, 60, exists(path, false));
+    c.headers(conn).pop() == Some((60, 0))
 }
 
 fn commands(c: &mut Cluster, conn: ConnId) -> Vec<SocketCommand> {
@@ -105,46 +150,56 @@ fn reads_beyond_the_window_wait_for_the_client_and_do_not_count_as_in_progress()
 }
 
 #[test]
-fn parked_requests_get_backpressure_and_run_beyond_the_window_only_once_their_client_stalls() {
-    let (mut c, _) = ensemble();
-    let conn = slow(&mut c, (1..=600).map(get));
-    report(&mut c, conn, SocketEvent::Received(600));
-    c.run(900);
-    assert_eq!((c.headers(conn).len(), commands(&mut c, conn)), (2, vec![]));
-    c.run(300);
-    assert!(c.headers(conn).len() > 50);
-    assert_eq!(commands(&mut c, conn), [SocketCommand::Admit]);
+fn short_replies_pass_a_full_window_and_let_a_write_through() {
+    let (mut c, other) = ensemble();
+    let conn = slow(&mut c, [get(1), get(2)]);
+    let list = Request::GetChildren {
+        path: "/".into(),
+        watch: false,
+    };
+    let short = [(3, exists("/1", false)), (4, list), (-2, Request::Ping)];
+    c.send_all(
+        1,
+        conn,
+        short
+            .into_iter()
+            .chain([(5, create("/a", 0)), get(6), (7, create("/b", 0))]),
+    );
+    c.run(0);
+    assert_eq!(c.headers(conn), [1, 2, 3, 4, -2, 5].map(|xid| (xid, 0)));
+    assert!(!is_present(&mut c, other, "/b"));
 }
 
 #[test]
-fn paused_client_with_all_the_room_it_may_take_stays_connected_until_its_session_expires() {
+fn unread_notifications_do_not_fill_the_window() {
     let (mut c, writer) = ensemble();
-    c.leave(1, writer);
-    let conn = slow(&mut c, (0..1500).map(|_| copies(1)));
+    let conn = watcher(&mut c, writer, "/lock");
+    notify(&mut c, writer, 100);
+    let release = Request::Delete {
+        path: "/lock".into(),
+        version: -1,
+    };
+    c.send_all(1, conn, [get(3), (4, release)]);
+    c.run(0);
+    assert!(!is_present(&mut c, writer, "/lock"));
+}
+
+#[test]
+fn deep_pipeline_gets_backpressure_below_the_limit_and_delays_no_upload() {
+    let (mut c, other) = ensemble();
+    let conn = slow(&mut c, (1..=3500).map(get));
     report(&mut c, conn, SocketEvent::Received(600));
+    assert_eq!(commands(&mut c, conn), [SocketCommand::Admit]);
+    c.send_all(1, conn, (3501..=4500).map(get));
+    report(&mut c, conn, SocketEvent::Received(600));
+    report(&mut c, other, uploading(50_000, 0));
+    assert_eq!(commands(&mut c, other), [SocketCommand::Admit]);
+    c.leave(1, other);
     c.run(TIMEOUT_MS - 1000);
     assert_eq!((commands(&mut c, conn), &c.resets[..]), (vec![], &[][..]));
+    // The client reads nothing, so its unread pings do not keep its session alive.
     c.run(4000);
     assert_eq!((c.status(1).sessions, &c.resets[..]), (0, &[conn][..]));
-}
-
-#[test]
-fn herd_that_reads_gets_more_time_than_one_client_with_the_same_memory() {
-    for (clients, count, must_pay) in [(11, 1, false), (1, 11, true)] {
-        let (mut c, healthy) = ensemble();
-        let herd: Vec<_> = (0..clients)
-            .map(|_| slow(&mut c, [copies(count.min(6))]))
-            .collect();
-        let own_bytes = (count * VALUE_BYTES) as u64;
-        for left in (1..=8).rev() {
-            for conn in &herd {
-                report(&mut c, *conn, unsent(left * 10_000, own_bytes));
-            }
-            c.send_all(1, healthy, [copies(1)]);
-            c.run(500);
-        }
-        assert_eq!(!c.resets.is_empty(), must_pay, "{clients} clients");
-    }
 }
 
 #[test]
@@ -161,18 +216,47 @@ fn client_with_a_backlog_is_shed_after_it_unless_it_holds_a_lock() {
 
 #[test]
 fn session_outlasts_its_timeout_while_the_server_does_not_read_its_socket() {
-    let (mut c, _) = ensemble();
+    let (mut c, other) = ensemble();
     let (conn, _) = c.connect(1, None);
-    // A second connection fills the memory budget for requests. Its frame is complete, so the server does not close it as
-    // stalled.
-    let (other, _) = c.connect(1, None);
+    // A complete frame fills the budget for requests.
     report(&mut c, other, SocketEvent::Received(BUDGET));
-    report(&mut c, conn, SocketEvent::Announced(50_000));
+    report(&mut c, conn, uploading(50_000, 0));
+    c.run(TIMEOUT_MS * 3 / 4);
+    report(&mut c, other, unsent(100, 100));
+    report(&mut c, other, unsent(0, 0));
     c.run(TIMEOUT_MS * 3 / 4);
     assert_eq!(commands(&mut c, conn), []);
-    report(&mut c, other, SocketEvent::Receiving);
-    c.run(TIMEOUT_MS * 3 / 4);
     assert_eq!((c.status(1).sessions, c.take(conn)), (2, vec![]));
+}
+
+#[test]
+fn writes_that_wait_for_the_disk_get_backpressure_and_no_reset_however_little_memory_is_free() {
+    let (mut c, writer) = ensemble();
+    let herd = [(); 10].map(|()| c.connect(1, None).0);
+    (2..=3).for_each(|sid| c.hang_disk(sid));
+    let write = Request::SetData {
+        path: path(0),
+        data: Some(vec![7; VALUE_BYTES].into()),
+        version: -1,
+    };
+    c.send_all(1, writer, (1..=10).map(|xid| (xid, write.clone())));
+    let pressure = MemoryPressure {
+        queue_bytes: VALUE_BYTES as u64,
+        paces_writes: false,
+    };
+    c.deliver((Sid(1), Input::MemoryPressure(pressure)));
+    for conn in herd {
+        report(&mut c, conn, uploading(VALUE_BYTES as u64, 0));
+    }
+    c.run(500);
+    assert_eq!((&c.commands[..], &c.resets[..]), (&[][..], &[][..]));
+    (2..=3).for_each(|sid| c.heal_disk(sid));
+    c.run(0);
+    assert_eq!(
+        c.commands,
+        [(herd[0], SocketCommand::Admit)],
+        "the others would exceed the limit"
+    );
 }
 
 #[test]
@@ -181,7 +265,7 @@ fn reading_replies_keeps_a_session_alive_and_reading_nothing_ends_it() {
     let [reading, stalled] = [(); 2].map(|()| slow(&mut c, [copies(2)]));
     for left in (1..=6).rev() {
         c.run(TIMEOUT_MS / 4);
-        report(&mut c, reading, unsent(left * 20_000, 200_000));
+        report(&mut c, reading, unsent(left * 20_000, left * 20_000));
     }
     assert_eq!(c.status(1).sessions, 1);
     assert!(c.resets.contains(&stalled) && !c.resets.contains(&reading));
@@ -203,96 +287,89 @@ fn client_that_pings_and_reads_nothing_is_reset_after_three_session_timeouts() {
 }
 
 #[test]
-fn full_budget_delays_copies_but_not_values_and_then_stalled_clients_keep_a_quarter() {
+fn no_read_waits_for_slow_clients_and_the_limit_resets_the_oldest_backlog() {
     let (mut c, healthy) = ensemble();
-    let [small, large, middle] = [1, 6, 4].map(|count| slow(&mut c, [copies(count)]));
+    let stalled = [(); 4].map(|()| {
+        c.run(100);
+        slow(&mut c, [copies(7)])
+    });
     c.run(5000);
-    assert_eq!(c.resets, [], "no request needs the memory");
-    c.send_all(1, healthy, [get(5), copies(1)]);
+    assert_eq!(c.resets, []);
+    c.send_all(1, healthy, [get(5), copies(8)]);
     c.run(0);
-    assert_eq!(c.headers(healthy), [(5, 0)]);
-    c.run(100);
-    assert_eq!(c.headers(healthy), [(1, 0)]);
-    assert_eq!(
-        c.resets,
-        [large, middle],
-        "{small:?} holds less than a quarter"
-    );
-}
-
-#[test]
-fn stalled_lock_holders_and_then_small_charges_get_the_quarter_that_they_fit_into() {
-    const LOCK: i32 = EPHEMERAL;
-    // Each client is (flags of the znode that it creates, values in its unread reply). `kept` is the index of the only
-    // client that must stay connected.
-    for (clients, kept) in [
-        (vec![(0, 1), (0, 3), (0, 4), (LOCK, 2)], 3),
-        (vec![(LOCK, 2), (LOCK, 3), (LOCK, 4), (LOCK, 1)], 3),
-        (vec![(LOCK, 6), (0, 1), (0, 3)], 1),
-    ] {
-        let (mut c, healthy) = ensemble();
-        let mut conns = Vec::new();
-        for (n, &(flags, count)) in clients.iter().enumerate() {
-            let path = format!("/client-{n}");
-            conns.push(slow(&mut c, [(2, create(&path, flags)), copies(count)]));
-        }
-        c.send_all(1, healthy, [copies(1)]);
-        c.run(2500);
-        assert_eq!(c.headers(healthy), [(1, 0)]);
-        conns.remove(kept);
-        c.resets.sort_unstable();
-        assert_eq!(c.resets, conns, "{clients:?}");
-    }
-}
-
-#[test]
-fn stalled_clients_pay_before_a_larger_one_that_reads() {
-    let (mut c, healthy) = ensemble();
-    let [stalled, reading] = [4, 7].map(|count| slow(&mut c, [copies(count)]));
-    c.send_all(1, healthy, [copies(1)]);
-    for left in (1..=6).rev() {
-        c.run(500);
-        report(&mut c, reading, unsent(left * 100_000, 700_000));
-    }
-    assert_eq!(
-        (c.headers(healthy), &c.resets[..]),
-        (vec![(1, 0)], &[stalled][..])
-    );
+    assert_eq!(c.headers(healthy), [(5, 0), (1, 0)]);
+    assert_eq!(c.resets, stalled[..1]);
 }
 
 #[test]
 fn value_counts_once_and_only_after_the_tree_has_replaced_it() {
-    for (distinct, must_pay) in [(4, false), (20, true)] {
-        let (mut c, healthy) = ensemble();
-        for n in 0..40 {
-            slow(&mut c, [get(1 + n % distinct)]);
+    for (versions, has_resets) in [(1, false), (2, true)] {
+        let (mut c, writer) = ensemble();
+        for _ in 0..versions {
+            for n in 0..40 {
+                slow(&mut c, [get(n)]);
+            }
+            c.run(100);
+            assert_eq!(c.resets, []);
+            replace_values(&mut c, writer);
         }
-        c.run(3000);
-        c.send_all(1, healthy, [copies(1)]);
-        c.run(0);
-        assert_eq!(c.headers(healthy), [(1, 0)]);
-        replace_values(&mut c, healthy);
         c.run(100);
-        c.send_all(1, healthy, [get(5)]);
-        c.run(3000);
-        assert_eq!(c.headers(healthy), [(5, 0)]);
-        assert_eq!(!c.resets.is_empty(), must_pay, "{distinct} values");
+        assert_eq!(!c.resets.is_empty(), has_resets, "{versions} versions");
     }
 }
 
 #[test]
-fn stalled_uploads_pay_when_another_needs_their_memory() {
+fn upload_is_charged_as_it_arrives_and_its_reservation_ends_at_the_next_check() {
     let (mut c, healthy) = ensemble();
-    let (stalled, _) = c.connect(1, None);
-    report(&mut c, stalled, SocketEvent::Announced(BUDGET));
-    report(&mut c, healthy, SocketEvent::Announced(50_000));
-    c.run(1900);
-    assert_eq!(commands(&mut c, healthy), []);
-    c.run(300);
+    let stalled = [(); 4].map(|()| c.connect(1, None).0);
+    for conn in stalled {
+        report(&mut c, conn, uploading(BUDGET, 10));
+        c.run(50);
+    }
+    report(&mut c, healthy, uploading(50_000, 0));
     assert_eq!(
         (commands(&mut c, healthy), &c.resets[..]),
-        (vec![SocketCommand::Admit], &[stalled][..])
+        (vec![SocketCommand::Admit], &[][..])
     );
+    for conn in stalled {
+        report(&mut c, conn, uploading(BUDGET, BUDGET - 1));
+    }
+    assert_eq!(c.resets, stalled[..1]);
+}
+
+#[test]
+fn withheld_notifications_are_charged_like_unsent_ones() {
+    let (mut c, writer) = ensemble();
+    let conn = watcher(&mut c, writer, "/lock");
+    c.run(TIMEOUT_MS / 2);
+    notify(&mut c, writer, 290);
+    assert_eq!(c.take(conn), []);
+    notify(&mut c, writer, 20);
+    let [ClientEvent::Closed(why)] = c.take(conn)[..] else {
+        panic!("the connection is open");
+    };
+    assert!(why.contains("memory limit"), "{why}");
+}
+
+#[test]
+fn reader_of_notifications_outlasts_a_late_ping_but_not_one_and_a_half_timeouts() {
+    // Each case is the end of an outage, and the least silence that the connection survives, in tenths of the timeout.
+    for (outage, survived) in [(0, 12), (5, 12), (8, 12), (u64::MAX, 8)] {
+        let (mut c, writer) = ensemble();
+        let conn = watcher(&mut c, writer, "/lock");
+        notify(&mut c, writer, 100);
+        for tenth in 1..=15 {
+            c.run(TIMEOUT_MS / 10);
+            if tenth >= outage {
+                report(&mut c, conn, unsent(1_000_000 - tenth * 20_000, 0));
+            }
+            notify(&mut c, writer, 1);
+            let is_reset = c.resets.contains(&conn);
+            assert!(!is_reset || tenth > survived, "{tenth} after {outage}");
+            assert!(is_reset || is_present(&mut c, writer, "/lock"));
+        }
+        assert!(!is_present(&mut c, writer, "/lock"), "after {outage}");
+    }
 }
 
 #[test]
@@ -301,7 +378,7 @@ fn backlog_of_a_lock_holder_pauses_without_a_renewal_and_is_dropped_when_the_lea
     let conn = slow(&mut c, [(2, create("/lock", EPHEMERAL)), copies(5)]);
     c.loses_touches = Some(1);
     c.run(TIMEOUT_MS / 3);
-    report(&mut c, conn, unsent(400_000, 500_000));
+    report(&mut c, conn, unsent(400_000, 400_000));
     assert_eq!(commands(&mut c, conn), [SocketCommand::PauseWrites(true)]);
     c.run_until(|c| c.resets.contains(&conn));
     let (other, _) = c.connect(3, None);

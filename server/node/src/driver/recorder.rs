@@ -156,12 +156,11 @@ impl Recorder {
         client.sent.inc();
         if is_event {
             metrics.stages.watch_bytes.add(len);
-        } else if let Some(request) =
-            (client.stats).record_reply(frame, self.time.elapsed, self.zxid_applied)
-        {
-            let now = self.time.elapsed;
+            return;
+        }
+        let now = self.flow.on_reply(metrics, conn, self.time.elapsed);
+        if let Some(request) = client.stats.record_reply(frame, now, self.zxid_applied) {
             let took = now.saturating_sub(request.received_at);
-            self.flow.on_reply(metrics, conn, now);
             let rules = &self.context.settings.limits.requests;
             if rules.stale_by_latency && took > client.session_timeout {
                 metrics.processors.stale_replies.inc();

@@ -1,15 +1,19 @@
 //! Tests that clients which read their replies get backpressure, and that a slow or stalled client costs only itself.
 
-use std::time::Duration;
+use std::io::Write;
+use std::time::{Duration, Instant};
 
+use quorate_testkit::peers::client::framed;
 use quorate_testkit::peers::{Connection, Failure};
+use zk_wire::Xid;
 use zk_wire::client::{ReadOp, Request};
 
 use crate::limits::reached;
-use crate::process::{Server, metric, standalone, wait_for};
+use crate::process::{Server, metric, standalone, wait_for, word};
 
 const VALUE_BYTES: usize = 1_000_000;
 
+/// Limits the memory of slow clients to 30 MB.
 const SMALL_BUDGET: &str = "quorate.replies.bytesMax=10000000\nmaxClientCnxns=0\n";
 
 fn connect(server: &Server) -> Connection {
@@ -78,16 +82,13 @@ fn values_that_the_tree_has_too_do_not_count() {
 }
 
 #[test]
-fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
+fn pipelined_reads_of_more_than_the_limit_are_all_answered() {
     let (server, _dir) = standalone(SMALL_BUDGET);
     let _writer = writer(&server, 100);
     let mut clients: Vec<Connection> = (0..12).map(|_| connect(&server)).collect();
     let sent: Vec<_> = (clients.iter_mut().enumerate())
         .map(|(first, client)| request(client, (0..20).map(|n| copy((first * 8 + n) % 100))))
         .collect();
-    wait_for("a full budget", || {
-        (reached(&server, "replies_bytes") > 0).then_some(())
-    });
     std::thread::scope(|scope| {
         for (mut client, xids) in clients.into_iter().zip(sent) {
             scope.spawn(move || {
@@ -104,17 +105,79 @@ fn pipelined_reads_of_more_than_the_budget_are_all_answered() {
 
 #[test]
 fn client_that_sends_all_its_large_reads_and_writes_before_it_reads_gets_every_reply() {
-    let (server, _dir) = standalone(SMALL_BUDGET);
+    let (server, _dir) = standalone("quorate.replies.bytesMax=50000000\n");
     let mut client = writer(&server, 30);
     let requests = (0..30).map(get).chain([0; 100].map(set));
     for xid in request(&mut client, requests) {
         read(&mut client, xid);
     }
     assert_eq!(closed(&server), 0);
-    assert!(
-        reached(&server, "connection_requests") > 0,
-        "the writes waited behind the reads"
-    );
+}
+
+#[test]
+fn client_that_pipelines_more_than_the_limit_behind_its_reads_gets_backpressure() {
+    let (server, _dir) = standalone(SMALL_BUDGET);
+    let mut writer = writer(&server, 1);
+    let mut stream = writer.socket().try_clone().unwrap();
+    let requests = [0; 30].map(get).into_iter().chain([0; 60].map(set));
+    let sender = std::thread::spawn(move || {
+        for (xid, request) in (100..).zip(requests) {
+            stream
+                .write_all(&framed(&request.encode_with_header(Xid(xid))))
+                .unwrap();
+        }
+    });
+    wait_for("backpressure", || {
+        (reached(&server, "connection_requests") > 0).then_some(())
+    });
+    (100..190).for_each(|xid| read(&mut writer, xid));
+    sender.join().unwrap();
+    assert_eq!(closed(&server), 0);
+}
+
+#[test]
+fn incomplete_requests_are_charged_for_the_bytes_that_have_arrived() {
+    let (server, _dir) = standalone(SMALL_BUDGET);
+    let mut other = writer(&server, 1);
+    let frame = framed(&set(0).encode_with_header(Xid(1)));
+    let stalled: Vec<Connection> = (0..40).map(|_| connect(&server)).collect();
+    for client in &stalled {
+        client.socket().write_all(&frame[..10_000]).unwrap();
+    }
+    assert_eq!(other.call(&set(0)).unwrap().error, 0);
+    assert_eq!(closed(&server), 0);
+    for client in &stalled {
+        // Sending fails once the connection is reset.
+        drop(client.socket().write_all(&frame[10_000..frame.len() - 1]));
+    }
+    wait_for("the limit", || (closed(&server) >= 9).then_some(()));
+    assert_eq!(other.call(&set(0)).unwrap().error, 0);
+    assert!(server.log_text().contains("an incomplete request"));
+}
+
+#[test]
+fn delay_of_a_ping_for_a_lease_renewal_is_no_latency() {
+    let (server, _dir) =
+        standalone("minSessionTimeout=4000\nmaxSessionTimeout=4000\ntickTime=100\n");
+    let mut holders: Vec<Connection> = (0..8).map(|_| connect(&server)).collect();
+    for (n, holder) in holders.iter_mut().enumerate() {
+        assert_eq!(holder.create(&format!("/{n}"), b"", 1).unwrap().error, 0);
+    }
+    // The leases permit sending for a fifth of the timeout.
+    std::thread::sleep(Duration::from_secs(1));
+    word(&server.client, "srst");
+    let began = Instant::now();
+    for holder in &mut holders {
+        assert_eq!(holder.call(&Request::Ping).unwrap().error, 0);
+    }
+    // Each ping but the first waits 100 ms for the next batch of renewals.
+    assert!(began.elapsed() >= Duration::from_millis(600));
+    let stats = word(&server.client, "srvr");
+    let line = stats
+        .lines()
+        .find_map(|line| line.strip_prefix("Latency min/avg/max: "));
+    let average: f64 = line.unwrap().split('/').nth(1).unwrap().parse().unwrap();
+    assert!(average < 50.0, "{stats}");
 }
 
 #[test]
@@ -187,12 +250,12 @@ fn backlog_of_an_expired_session_is_not_delivered() {
 }
 
 #[test]
-fn stalled_sockets_are_closed_when_a_reading_client_needs_their_memory() {
+fn stalled_sockets_are_closed_at_the_limit_while_a_reading_client_is_served() {
     let (server, _dir) = standalone(SMALL_BUDGET);
     let mut reader = writer(&server, 12);
-    let mut stalled: Vec<Connection> = (0..12).map(|_| connect(&server)).collect();
+    let mut stalled: Vec<Connection> = (0..36).map(|_| connect(&server)).collect();
     for (n, client) in stalled.iter_mut().enumerate() {
-        request(client, [n; 20].map(copy));
+        request(client, [n % 12; 20].map(copy));
     }
     wait_for("the end of a stalled client", || {
         assert_eq!(reader.call(&copy(0)).unwrap().error, 0);

@@ -88,13 +88,19 @@ impl StepTracker {
         self.step.conn = Some(conn);
     }
 
-    /// Records the reply to the oldest pending request of `conn`.
-    pub fn on_reply(&mut self, m: &ProcessorMetrics, conn: ConnId, now: Duration) {
+    /// Records the reply to the oldest pending request of `conn`. Returns the time at which its latency ends: `now`, or
+    /// for a ping the time at which the core received it.
+    pub fn on_reply(&mut self, m: &ProcessorMetrics, conn: ConnId, now: Duration) -> Duration {
         let Some(answered) = self.queues.pop(conn, now) else {
-            return;
+            return now;
         };
-        if answered.class == RequestClass::Read {
-            m.read_wait.observe_ms(answered.took);
+        if let RequestClass::Read | RequestClass::Ping = answered.class {
+            let excluded = match answered.class == RequestClass::Ping {
+                true => answered.took,
+                false => Duration::ZERO,
+            };
+            m.read_wait
+                .observe_ms(answered.took.saturating_sub(excluded));
             self.step.reads += 1;
             self.turn.reads += 1;
             if let Some((_, reads)) = self
@@ -105,7 +111,7 @@ impl StepTracker {
             {
                 *reads += 1;
             }
-            return;
+            return now.saturating_sub(excluded);
         }
         m.write_wait.observe_ms(answered.took);
         m.connection_queue_len.observe(answered.queue_len);
@@ -113,6 +119,7 @@ impl StepTracker {
         self.turn.writes += 1;
         self.flush_reads_after_write(m);
         self.step.reads_after_write = Some((conn, 0));
+        now
     }
 
     /// Records how many reads were answered directly after the most recently answered write.

@@ -12,12 +12,12 @@ use super::timers::Timers;
 use super::{PING_XID, malformed};
 use crate::context::Context;
 use crate::endpoint::{End, Host, StreamId};
-use crate::invariants::flow_control::HEALTHY;
+use crate::invariants::flow_control::{HEALTHY, WAIT_MAX_US};
 use crate::invariants::{CheckResult, Violation, ensure, mutual_exclusion};
 use crate::queue::Us;
 use crate::slow_link::{Bandwidth, SlowLink};
 
-/// The pause before a new connection.
+/// The shortest pause before a new connection.
 const RECONNECT_US: Us = 300_000;
 
 /// The service level that a simulated client must get in a run. Each variant includes the guarantees of those above it.
@@ -37,8 +37,6 @@ pub(crate) struct Plan {
     pub bandwidth: Bandwidth,
     pub holds_lock: bool,
     pub guarantee: Guarantee,
-    /// The longest time for which the oldest request may wait, or a write may block.
-    pub wait_max_us: Us,
     /// The time at which the workload starts, after the client has opened its session and taken its lock.
     pub starts_at: Us,
 }
@@ -55,6 +53,8 @@ struct Connection {
     /// The time at which the first request in `pending` became the oldest one.
     waits_since: Us,
     last_zxid: i64,
+    /// The xid and the send time of the last write, until it is checked.
+    last_write: Option<(Xid, Us)>,
 }
 
 #[derive(Debug)]
@@ -124,6 +124,7 @@ impl Application {
             });
             self.disconnect(cx);
         }
+        self.check_write(cx)?;
         self.check(cx)
     }
 
@@ -144,13 +145,34 @@ impl Application {
                 format!("{} loses its session", self.describe())
             })?;
         }
-        let is_late = connection
-            .is_some_and(|c| !c.pending.is_empty() && now > c.waits_since + self.plan.wait_max_us);
+        let is_late =
+            connection.is_some_and(|c| !c.pending.is_empty() && now > c.waits_since + WAIT_MAX_US);
         ensure(
             !is_late || self.plan.guarantee < Guarantee::PromptReplies,
             HEALTHY,
             || format!("{} waits too long for a reply", self.describe()),
         )
+    }
+
+    /// Checks that unread events do not delay the write of a [`Behavior::Watcher`], whose reply waits behind them.
+    fn check_write(&mut self, cx: &Context) -> CheckResult {
+        let (Some(c), Some((session, _))) = (&mut self.connection, &self.session) else {
+            return Ok(());
+        };
+        let is_checked = self.plan.behavior == Behavior::Watcher
+            && self.plan.guarantee >= Guarantee::StaysConnected
+            && self.plan.bandwidth.outage.is_empty();
+        let due = |(_, sent_at): &mut (Xid, Us)| cx.q.now() > *sent_at + WAIT_MAX_US;
+        let Some((xid, _)) = c.last_write.take_if(due).filter(|_| is_checked) else {
+            return Ok(());
+        };
+        let is_committed = cx.checks.exactly_once.is_committed(*session, xid);
+        ensure(is_committed, HEALTHY, || {
+            format!(
+                "the write of {} waits for its unread events",
+                self.describe()
+            )
+        })
     }
 
     fn connect(&mut self, cx: &mut Context) {
@@ -178,6 +200,7 @@ impl Application {
             pending: VecDeque::new(),
             waits_since: now,
             last_zxid: 0,
+            last_write: None,
         });
     }
 
@@ -186,7 +209,7 @@ impl Application {
             cx.slow_links.remove(&stream);
             cx.net.close(&mut cx.q, &mut cx.dice, stream, End::Dialer);
         }
-        self.act_at = cx.q.now() + RECONNECT_US;
+        self.act_at = cx.q.now() + cx.dice.between(RECONNECT_US, 4 * RECONNECT_US);
     }
 
     /// Reads replies from the socket and writes requests to it. Returns a description of the cause if the connection has ended.
@@ -253,6 +276,9 @@ impl Application {
                 c.waits_since = now;
             }
             c.pending.push_back(xid);
+            if request.op().is_write() {
+                c.last_write = Some((xid, now));
+            }
             c.unsent.push_back(request.encode_with_header(xid));
         }
     }
@@ -274,7 +300,9 @@ impl Application {
         if header.xid == Xid(-1) {
             let WatcherEvent { path, .. } =
                 WatcherEvent::decode(&mut r).map_err(|why| malformed(&why))?;
-            self.send(&Request::GetData { path, watch: false }, now);
+            if self.plan.behavior == Behavior::Cache {
+                self.send(&Request::GetData { path, watch: false }, now);
+            }
         } else if header.xid != PING_XID {
             let (expected, last_zxid) = (c.pending.pop_front(), c.last_zxid);
             (c.waits_since, c.last_zxid) = (now, header.zxid);

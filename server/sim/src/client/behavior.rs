@@ -19,7 +19,7 @@ const VALUE_BYTES: usize = 80_000;
 /// The size of a znode whose value is copied into each reply.
 const ITEM_BYTES: usize = 4_000;
 
-/// The size of a stalled upload.
+/// The size of a slow or stalled upload.
 const UPLOAD_BYTES: usize = 140_000;
 
 /// The most values that a stalled reader requests in one multiRead.
@@ -40,6 +40,11 @@ pub(crate) enum Behavior {
     Heavy,
     /// An application that reads a znode whenever it gets a watch event for it, like `CuratorCache`.
     Cache,
+    /// An application that only reads its watch events, apart from a read and a write every second. Its write must take
+    /// effect without waiting for those events.
+    Watcher,
+    /// An application that keeps writing large values over a slow link.
+    SlowUpload,
     /// An application that requests all large znodes at once.
     Export,
     /// An application that sends many reads and then large writes before it reads any reply from its socket, like kazoo.
@@ -94,11 +99,9 @@ impl Behavior {
 
     pub(crate) fn timeout_ms(self) -> i32 {
         match self {
-            Self::Cache | Self::Export => 6_000,
-            // Use a long timeout: this client's pings queue behind its large requests, which may wait for memory until
-            // the server has evicted several stalled clients.
-            Self::Heavy => 40_000,
+            Self::Cache | Self::Export | Self::Watcher | Self::Heavy => 6_000,
             Self::Setup
+            | Self::SlowUpload
             | Self::Owner
             | Self::Light
             | Self::Batch
@@ -115,15 +118,16 @@ impl Behavior {
         matches!(self, Self::StalledReader | Self::StalledUpload)
     }
 
-    /// Returns the most server memory that this client can tie up with a request that it never completes.
-    pub(crate) fn stalled_bytes(self) -> u64 {
-        let uploads = u64::from(self == Self::StalledUpload) * UPLOAD_BYTES as u64;
-        uploads + u64::from(self == Self::StalledReader) * (COPIES_MAX * VALUE_BYTES) as u64
+    pub(crate) fn has_slow_link(self) -> bool {
+        matches!(
+            self,
+            Self::Cache | Self::Export | Self::Watcher | Self::SlowUpload
+        )
     }
 
     /// Returns the request with which each connection begins.
     pub(super) fn subscription(self) -> Option<Request> {
-        (self == Self::Cache).then(|| Request::AddWatch {
+        matches!(self, Self::Cache | Self::Watcher).then(|| Request::AddWatch {
             path: "/services".into(),
             mode: RECURSIVE,
         })
@@ -176,6 +180,13 @@ impl Behavior {
                 (requests, dice.between(200_000, 1_000_000))
             }
             Self::Cache => (Vec::new(), Us::MAX),
+            Self::Watcher => {
+                let exists = Request::Exists {
+                    path: item(),
+                    watch: false,
+                };
+                (vec![exists, set("/".to_owned(), 0)], 1_000_000)
+            }
             Self::Export => (values.map(get).collect(), Us::MAX),
             Self::Batch => {
                 let mut requests = vec![set(item(), ITEM_BYTES)];
@@ -190,7 +201,7 @@ impl Behavior {
                 ]);
                 (vec![copies; 20], 0)
             }
-            Self::StalledUpload => (vec![set(any, UPLOAD_BYTES)], 0),
+            Self::SlowUpload | Self::StalledUpload => (vec![set(any, UPLOAD_BYTES)], 0),
         }
     }
 }

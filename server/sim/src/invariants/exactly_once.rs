@@ -128,6 +128,11 @@ impl ExactlyOnce {
     pub(crate) fn ended(&self, session: SessionId) -> Option<Zxid> {
         self.ended.get(&session).copied()
     }
+
+    /// Whether the request `xid` of `session` has a committed transaction.
+    pub(crate) fn is_committed(&self, session: SessionId, xid: Xid) -> bool {
+        self.requests.contains_key(&(session, xid))
+    }
 }
 
 /// Whether a transaction only records an error: an error transaction or a failed multi.

@@ -1,5 +1,5 @@
-//! Flow control: the memory of client connections stays within its budgets, a healthy client is served whatever its
-//! neighbours do, and a client and its server never wait for each other.
+//! Flow control: the memory of client connections stays within its limits, the latency of a healthy client does not
+//! depend on its neighbours, and a client and its server never wait for each other.
 
 use zk_core::config::ClientLimits;
 use zk_core::socket::CREDIT_BYTES;
@@ -11,43 +11,44 @@ pub(crate) const HEALTHY: &str = "healthy client";
 pub(crate) const DEADLOCK: &str = "flow deadlock";
 const MEMORY: &str = "client memory";
 
-/// The time for which the server tolerates a full memory budget before it evicts a connection, plus the interval of that check.
-const EVICTION_DELAY_US: Us = 2_100_000;
-
-/// Returns the longest time for which a request may wait for memory behind stalled clients that ask for `stalled_bytes`.
-/// The server detects a stalled client only after granting it memory, so each eviction round clears only half a `budget`
-/// of them.
-pub(crate) fn wait_max_us(stalled_bytes: u64, budget: u64) -> Us {
-    (2 + stalled_bytes.div_ceil(budget / 2)) * EVICTION_DELAY_US
-}
+/// The longest time for which a healthy client may wait for a reply, with any neighbours or none.
+pub(crate) const WAIT_MAX_US: Us = 600_000;
 
 /// The memory that the connections of one server keep alive.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    connections: u64,
-    request_bytes: u64,
-    largest_request: u64,
-    pub reply_bytes: u64,
+    /// The complete requests that can only be waiting for the server.
+    server_bytes: u64,
+    /// Uploads, unsent frames, and the requests that may be waiting for a client to read.
+    pub client_bytes: u64,
+    /// The tolerance: each connection may complete one request, and pass on short ones, without asking the core.
+    slack: u64,
 }
 
 impl Memory {
-    pub(crate) fn add_connection(&mut self, requests: impl Iterator<Item = u64>) {
-        self.connections += 1;
-        for bytes in requests {
-            self.request_bytes += bytes;
-            self.largest_request = self.largest_request.max(bytes);
+    /// Adds the unanswered requests of one connection.
+    pub(crate) fn add_requests(
+        &mut self,
+        requests: impl Iterator<Item = u64>,
+        may_be_parked: bool,
+    ) {
+        let (sum, largest) = requests.fold((0, 0), |(sum, largest), bytes| {
+            (sum + bytes, bytes.max(largest))
+        });
+        self.slack += largest + 2 * CREDIT_BYTES;
+        match may_be_parked {
+            true => self.client_bytes += sum,
+            false => self.server_bytes += sum,
         }
     }
 
-    /// Checks that the memory for requests and replies stays within its budgets, plus a tolerance. Requests may exceed
-    /// their budget by one request, plus the bytes that each connection may read without asking for memory. Replies may
-    /// reach four times their budget, because the server cuts them back only at three times and more accumulate
-    /// meanwhile.
+    /// Checks the budget for requests, and the limit for slow clients on top of it. That limit is three reply budgets. A
+    /// fourth is tolerated, because the server finds replaced values only at its next periodic check.
     pub(crate) fn check(&self, sid: u8, limits: &ClientLimits) -> CheckResult {
-        let slack = self.largest_request + self.connections * 2 * CREDIT_BYTES;
+        let requests_max = limits.flow.requests_bytes.saturating_add(self.slack);
+        let total_max = requests_max.saturating_add(limits.replies_bytes.saturating_mul(4));
         ensure(
-            self.request_bytes <= limits.flow.requests_bytes.saturating_add(slack)
-                && self.reply_bytes <= limits.replies_bytes.saturating_mul(4),
+            self.server_bytes <= requests_max && self.server_bytes + self.client_bytes <= total_max,
             MEMORY,
             || format!("server {sid} holds {self:?}"),
         )
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn detects_requests_or_replies_beyond_their_budget() {
+    fn detects_requests_or_replies_beyond_their_limits() {
         let limits = ClientLimits {
             replies_bytes: 1 << 20,
             flow: FlowLimits {
@@ -70,14 +71,18 @@ mod tests {
             },
             ..ClientLimits::default()
         };
-        for (requests, reply_bytes, holds) in
-            [(11, 4 << 20, true), (20, 0, false), (0, 5 << 20, false)]
-        {
+        for (requests, may_be_parked, client_bytes, holds) in [
+            (11, false, 4 << 20, true),
+            (20, false, 0, false),
+            (20, true, 0, true),
+            (20, true, 4 << 20, false),
+            (0, false, 6 << 20, false),
+        ] {
             let mut memory = Memory {
-                reply_bytes,
+                client_bytes,
                 ..Memory::default()
             };
-            memory.add_connection(std::iter::repeat_n(100_000, requests));
+            memory.add_requests(std::iter::repeat_n(100_000, requests), may_be_parked);
             assert_eq!(memory.check(1, &limits).is_ok(), holds, "{memory:?}");
         }
     }

@@ -14,7 +14,6 @@ use super::{Process, Server};
 use crate::context::Context;
 use crate::coverage::Arrival;
 use crate::endpoint::{End, StreamId};
-use crate::event::Event;
 use crate::invariants::{CheckResult, flow_control};
 use crate::leader_stream::FIELD_LEN_MAX;
 use crate::queue::Us;
@@ -44,16 +43,10 @@ impl Process {
         Some((stream, self.client_socket(stream)?))
     }
 
-    /// Queues and writes a frame. `id` is the server and its incarnation.
-    pub(crate) fn queue_frame(
-        &mut self,
-        cx: &mut Context,
-        id: (u8, u64),
-        conn: ConnId,
-        frame: ReplyFrame,
-    ) {
+    /// Queues and writes a frame.
+    pub(crate) fn queue_frame(&mut self, cx: &mut Context, conn: ConnId, frame: ReplyFrame) {
         let is_shared_read = std::mem::take(&mut self.sockets.is_shared_read);
-        let Some((stream, socket)) = self.socket_of(conn) else {
+        let Some((_, socket)) = self.socket_of(conn) else {
             return;
         };
         if is_shared_read {
@@ -63,31 +56,25 @@ impl Process {
             socket.unanswered.pop_front_if(|_| !frame.is_event());
         }
         socket.queue.push_back(frame);
-        socket.write(cx, id.0, stream);
+        socket.write(cx);
         if socket.meter.is_report_due() {
-            wake(cx, id, stream);
+            socket.wake(cx);
         }
     }
 
-    pub(crate) fn obey(
-        &mut self,
-        cx: &mut Context,
-        id: (u8, u64),
-        conn: ConnId,
-        command: SocketCommand,
-    ) {
-        if let Some((stream, socket)) = self.socket_of(conn) {
+    pub(crate) fn obey(&mut self, cx: &mut Context, conn: ConnId, command: SocketCommand) {
+        if let Some((_, socket)) = self.socket_of(conn) {
             match command {
                 SocketCommand::Admit => socket.is_waiting = false,
                 SocketCommand::Throttled => {}
                 SocketCommand::PauseWrites(is_paused) => socket.is_paused = is_paused,
             }
-            wake(cx, id, stream);
+            socket.wake(cx);
         }
     }
 
     /// Closes a connection at the core's request: at once if `is_reset`, and otherwise after its queued frames are written.
-    pub(crate) fn close_client(&mut self, cx: &mut Context, sid: u8, conn: ConnId, is_reset: bool) {
+    pub(crate) fn close_client(&mut self, cx: &mut Context, conn: ConnId, is_reset: bool) {
         let Some((stream, socket)) = self.socket_of(conn) else {
             return;
         };
@@ -96,15 +83,15 @@ impl Process {
             Some(cx.q.now() + if is_reset { 0 } else { DRAIN_US }),
         );
         self.sockets.conns.remove(&conn);
-        self.flush(cx, sid, stream);
+        self.flush(cx, stream);
     }
 
     /// Writes queued frames, and ends a connection that the core has closed once its flush is complete or overdue.
-    fn flush(&mut self, cx: &mut Context, sid: u8, stream: StreamId) {
+    fn flush(&mut self, cx: &mut Context, stream: StreamId) {
         let Some(socket) = self.client_socket(stream) else {
             return;
         };
-        socket.write(cx, sid, stream);
+        socket.write(cx);
         let now = cx.q.now();
         let Some(closes_at) = socket
             .closes_at
@@ -120,7 +107,7 @@ impl Process {
         }
     }
 
-    /// Checks that the requests and replies of all client connections stay within the memory budgets. Measures them independently
+    /// Checks that the requests and replies of all client connections stay within their limits. Measures them independently
     /// of the core's own accounting.
     fn check_memory(&self, cx: &Context, sid: u8) -> CheckResult {
         let mut used = flow_control::Memory::default();
@@ -129,14 +116,12 @@ impl Process {
             let SocketState::Client(socket) = state else {
                 continue;
             };
-            let requests = socket
-                .unanswered
-                .iter()
-                .copied()
-                .chain((!socket.is_waiting).then_some(socket.announced.0));
-            used.add_connection(requests.filter(|_| socket.closes_at.is_none()));
+            if socket.closes_at.is_none() {
+                used.add_requests(socket.unanswered.iter().copied(), socket.has_filled_window);
+                used.client_bytes += socket.announced.1;
+            }
             let unsent = socket.unsent();
-            used.reply_bytes += unsent.own_bytes;
+            used.client_bytes += unsent.own_bytes;
             for value in unsent
                 .values
                 .iter()
@@ -145,21 +130,9 @@ impl Process {
                 replaced.insert(value.bytes().as_ptr(), value.bytes().len() as u64);
             }
         }
-        used.reply_bytes += replaced.values().sum::<u64>();
+        used.client_bytes += replaced.values().sum::<u64>();
         used.check(sid, &cx.params.client_limits)
     }
-}
-
-/// Schedules the socket's task, which runs a little later than the core.
-fn wake(cx: &mut Context, (sid, incarnation): (u8, u64), stream: StreamId) {
-    cx.q.after(
-        20,
-        Event::SocketReady {
-            sid,
-            incarnation,
-            stream,
-        },
-    );
 }
 
 impl Server {
@@ -167,7 +140,7 @@ impl Server {
     pub(crate) fn serve_socket(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         let limits = cx.params.client_limits.flow;
         while let Some(process) = &mut self.process {
-            process.flush(cx, self.sid, stream);
+            process.flush(cx, stream);
             let Some(socket) = process
                 .client_socket(stream)
                 .filter(|s| s.closes_at.is_none())
@@ -177,6 +150,7 @@ impl Server {
             let conn = socket.conn;
             let event = if socket.meter.is_report_due() {
                 let unsent = socket.unsent();
+                socket.has_filled_window |= unsent.bytes >= limits.window_bytes / 2;
                 socket.meter.report(unsent.own_bytes, unsent.values)
             } else if socket.is_waiting {
                 break;
@@ -184,7 +158,7 @@ impl Server {
                 self.pass_on(cx, stream, raw)?;
                 continue;
             } else {
-                match socket.read(cx, stream, &limits) {
+                match socket.read(cx, &limits) {
                     None => break,
                     Some(Ok(raw)) => {
                         self.on_frame(cx, stream, raw)?;
@@ -198,7 +172,7 @@ impl Server {
         Ok(())
     }
 
-    /// Checks that this server's client connections stay within the memory budgets for requests and replies.
+    /// Checks that this server's client connections stay within their memory limits.
     pub(crate) fn check_client_memory(&self, cx: &Context) -> CheckResult {
         (self.process.as_ref()).map_or(Ok(()), |process| process.check_memory(cx, self.sid))
     }

@@ -18,6 +18,11 @@ use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
 use crate::queue::Us;
 use crate::server::Server;
 use crate::server::client_socket::ClientSocket;
+use crate::world::SLOW_NEIGHBOUR;
+
+/// The bandwidth of the slow neighbour's sockets, and that of all other clients' sockets.
+const SLOW_BYTES_PER_S: u64 = 200_000;
+const FAST_BYTES_PER_S: u64 = 100_000_000;
 
 /// Interval at which a link reports the progress of a long transfer to the core, as in the real server.
 const PROGRESS_INTERVAL_US: Us = 200_000;
@@ -80,12 +85,19 @@ impl Server {
         };
         let ports = &mut process.sockets;
         match from {
-            Host::Client(_) => {
+            Host::Client(id) => {
                 ports.next_conn += 1;
                 let conn = ConnId(ports.next_conn);
                 ports.conns.insert(conn, stream);
-                let client = SocketState::Client(Box::new(ClientSocket::new(conn)));
-                ports.streams.insert(stream, client);
+                let bytes_per_s = match id {
+                    SLOW_NEIGHBOUR => SLOW_BYTES_PER_S,
+                    _ => FAST_BYTES_PER_S,
+                };
+                let socket =
+                    ClientSocket::new(conn, stream, (self.sid, self.incarnation), bytes_per_s);
+                ports
+                    .streams
+                    .insert(stream, SocketState::Client(Box::new(socket)));
                 Ok(())
             }
             Host::Server(other) => {

@@ -1,6 +1,6 @@
 //! Steady workloads with a known rate and size, so that their load on a link can be computed in advance.
 
-use zk_wire::client::{MultiOp, Request};
+use zk_wire::client::{MultiOp, ReadOp, Request};
 
 use crate::dice::Dice;
 use crate::queue::Us;
@@ -58,13 +58,15 @@ pub(crate) struct Bulk {
     pub in_flight_max: usize,
 }
 
-/// The steady load that a client generates in a run with lasting degradations, such as slow links or disks.
+/// The steady load that a client generates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     /// The client sends only pings.
     Idle,
     /// The client sends reads, without waiting for the replies to earlier ones.
     Reader,
+    /// One read at a time, which is long or has a long reply.
+    LongReads,
     /// One write at a time: small values, values of up to `len_max` bytes, and multis.
     Writer { len_max: u64 },
     /// The client sends a stream of pipelined writes, and then continues as a `Writer`.
@@ -84,6 +86,14 @@ impl Profile {
                     path: "/w".into(),
                     watch: false,
                 });
+            }
+            Self::LongReads if dice.percent(50) => {
+                let path = format!("/{}", "x".repeat(35_000 + dice.below(40_000)));
+                return Some(Request::Exists { path, watch: false });
+            }
+            Self::LongReads => {
+                let read = ReadOp::GetData { path: "/".into() };
+                return Some(Request::MultiRead(vec![read; 400]));
             }
             Self::Writer { len_max } => match dice.below(20) {
                 0 => Payload::Value(dice.between(0, *len_max)),
@@ -105,7 +115,7 @@ impl Profile {
 
     pub(crate) fn pause_us(self, dice: &mut Dice) -> Us {
         match self {
-            Self::Idle | Self::Reader | Self::Writer { .. } => {
+            Self::Idle | Self::Reader | Self::LongReads | Self::Writer { .. } => {
                 dice.between(PAUSE_US / 2, PAUSE_US * 3 / 2)
             }
             Self::Bulk(Bulk { burst: 1.., .. }) => 1_000,
@@ -116,7 +126,7 @@ impl Profile {
     pub(crate) fn in_flight_max(self) -> usize {
         match self {
             Self::Idle | Self::Reader => 100,
-            Self::Writer { .. } => 1,
+            Self::LongReads | Self::Writer { .. } => 1,
             Self::Bulk(bulk) => bulk.in_flight_max,
         }
     }

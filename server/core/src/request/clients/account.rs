@@ -2,30 +2,51 @@
 
 use std::collections::VecDeque;
 
+use super::deferred::Deferred;
+use super::flow::IN_PROGRESS_MAX;
 use crate::io::ClientFrame;
-use crate::socket::{Unsent, request_bytes};
+use crate::socket::{BEHIND_BYTES, Unsent, request_bytes};
 use crate::status::Wait;
+use crate::time::Mono;
 
-/// A frame that waits for its admission.
-#[derive(Debug, Clone, Copy)]
+/// Returns the memory of a decoded request.
+pub(super) fn memory_of(frame: &ClientFrame) -> u64 {
+    match frame {
+        ClientFrame::Request { request, body, .. } => request_bytes(body.len(), Some(request.op())),
+        ClientFrame::Undecodable { body, .. } | ClientFrame::Oversized { reply: body, .. } => {
+            request_bytes(body.len(), None)
+        }
+        ClientFrame::WritesInMultiRead { .. }
+        | ClientFrame::Sasl { .. }
+        | ClientFrame::Unimplemented { .. }
+        | ClientFrame::Throttled { .. } => request_bytes(0, None),
+    }
+}
+
+/// A question of the shell that waits for `SocketCommand::Admit`.
+#[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Ask {
+    /// The memory to reserve: the missing bytes of an upload, or all that a complete frame needs.
     pub(super) bytes: u64,
-    /// False for an announcement, whose frame is still to be read.
-    pub(super) is_complete: bool,
-    /// The position in the order of all asks.
-    pub(super) ticket: u64,
     /// `None` until the ask has been examined.
     pub(super) wait: Option<Wait>,
     pub(super) was_throttled: bool,
 }
 
-/// The reservation for a frame that is admitted, and has not reached the core yet.
+/// A frame that the shell has asked about, and that has not reached the core yet.
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Reservation {
-    pub(super) bytes: u64,
-    /// The part that counts against `largeRequestMaxBytes`.
-    pub(super) large_bytes: u64,
+pub(super) struct Incoming {
+    /// The position in the order in which all frames have begun.
+    pub(super) ticket: u64,
+    /// The length of an upload, and the part that has arrived. Both are 0 for a frame that was not announced.
+    pub(super) len: u64,
+    pub(super) received: u64,
     pub(super) is_complete: bool,
+    pub(super) ask: Option<Ask>,
+    /// The bytes of the last admission. For an upload, they are released at the next periodic check.
+    pub(super) reserved: u64,
+    /// The part of `largeRequestMaxBytes`.
+    pub(super) large_bytes: u64,
 }
 
 /// The flow control state of one connection.
@@ -35,17 +56,17 @@ pub(super) struct Account {
     requests: VecDeque<(u64, u64)>,
     /// Invariant: the sums over `requests`.
     sums: (u64, u64),
-    pub(super) ask: Option<Ask>,
-    pub(super) reserved: Reservation,
+    pub(super) incoming: Option<Incoming>,
     /// The core's estimate of the send queue: what the shell last reported, plus the frames output since then.
     pub(super) unsent: Unsent,
-    /// The bytes of the notifications that are queued after the last reply.
-    pub(super) trailing_event_bytes: u64,
+    /// Invariant: the memory of the frames that the lease withholds.
+    pub(super) withheld_bytes: u64,
     /// This connection's share of the values that the tree no longer has, as of the last check.
     pub(super) replaced_bytes: u64,
-    /// The start of the current wait for the client, on `Flow::clock_ms`. It restarts whenever the client reads a part of
-    /// its backlog, or sends a part of a frame.
-    pub(super) progress_at_ms: u64,
+    /// The last time at which the client had no backlog and no upload.
+    pub(super) caught_up_at: Mono,
+    /// The last time at which the shell has reported that the socket accepts bytes.
+    pub(super) read_at: Mono,
     pub(super) are_writes_paused: bool,
     /// Invariant: this connection's part of `Flow::total`.
     pub(super) usage: Usage,
@@ -59,33 +80,21 @@ impl Account {
         self.unsent.is_behind()
     }
 
-    /// Starts the wait for the client's progress at `clock_ms`, unless a backlog has started it already.
-    pub(super) fn begin_wait(&mut self, clock_ms: u64) {
-        if !self.is_behind() {
-            self.progress_at_ms = clock_ms;
-        }
+    pub(super) fn is_window_full(&self, window_bytes: u64) -> bool {
+        self.unsent.reply_bytes >= window_bytes
     }
 
-    pub(super) fn is_uploading(&self) -> bool {
-        self.reserved.bytes > 0 && !self.reserved.is_complete && self.ask.is_none()
+    pub(super) fn ask(&self) -> Option<Ask> {
+        self.incoming.as_ref()?.ask
     }
 
     pub(super) fn unanswered(&self) -> u64 {
         self.requests.len() as u64
     }
 
-    /// Charges a request in place of its reservation. `None` stands for the connect request.
-    pub(super) fn add_request(&mut self, frame: Option<&ClientFrame>) {
-        let bytes = match frame {
-            Some(ClientFrame::Request { request, body, .. }) => {
-                request_bytes(body.len(), Some(request.op()))
-            }
-            Some(
-                ClientFrame::Undecodable { body, .. } | ClientFrame::Oversized { reply: body, .. },
-            ) => request_bytes(body.len(), None),
-            _ => request_bytes(0, None),
-        };
-        let large_bytes = std::mem::take(&mut self.reserved).large_bytes;
+    /// Charges a request of `bytes` in place of the incoming frame.
+    pub(super) fn add_request(&mut self, bytes: u64) {
+        let large_bytes = self.incoming.take().map_or(0, |frame| frame.large_bytes);
         self.requests.push_back((bytes, large_bytes));
         self.sums = (self.sums.0 + bytes, self.sums.1 + large_bytes);
     }
@@ -96,21 +105,41 @@ impl Account {
         self.sums = (self.sums.0 - bytes, self.sums.1 - large_bytes);
     }
 
-    /// Returns the usage of a connection of which `parked` requests wait for the client to read.
-    pub(super) fn measure(&self, parked: u64, in_progress_max: u64) -> Usage {
-        let request_bytes = self.sums.0 + self.reserved.bytes;
-        let in_progress = self.unanswered().saturating_sub(parked);
-        Usage {
-            in_progress: in_progress.min(in_progress_max) + u64::from(self.reserved.is_complete),
-            parked,
-            request_bytes,
-            large_bytes: self.sums.1 + self.reserved.large_bytes,
-            reply_bytes: match self.is_behind() {
-                true => self.unsent.own_bytes + self.replaced_bytes,
-                false => 0,
-            },
-            replaced_bytes: self.replaced_bytes,
+    /// Returns the usage of a connection whose fair scheduler has the requests `deferred`.
+    #[inline]
+    pub(super) fn measure(&self, deferred: &Deferred, window_bytes: u64) -> Usage {
+        let mut usage = Usage {
+            request_bytes: self.sums.0,
+            large_bytes: self.sums.1,
+            ..Usage::default()
+        };
+        if self.is_behind() {
+            if self.is_window_full(window_bytes) && deferred.is_read_blocked() {
+                usage.parked = deferred.frames().len() as u64;
+                usage.request_bytes = usage.request_bytes.saturating_sub(deferred.bytes());
+                usage.charge = deferred.bytes();
+            }
+            usage.charge += self.unsent.own_bytes + self.replaced_bytes;
         }
+        if self.withheld_bytes >= BEHIND_BYTES {
+            usage.charge += self.withheld_bytes;
+        }
+        usage.in_progress = (self.unanswered().saturating_sub(usage.parked)).min(IN_PROGRESS_MAX);
+        if let Some(frame) = &self.incoming {
+            usage.request_bytes += frame.reserved;
+            usage.large_bytes += frame.large_bytes;
+            match frame.is_complete {
+                true => usage.in_progress += u64::from(frame.ask.is_none()),
+                false => usage.charge += frame.received,
+            }
+        }
+        usage
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let add = |sums: (u64, u64), request: &(u64, u64)| (sums.0 + request.0, sums.1 + request.1);
+        assert_eq!(self.sums, self.requests.iter().fold((0, 0), add));
+        assert!(self.unsent.reply_bytes <= self.unsent.bytes);
     }
 }
 
@@ -121,13 +150,12 @@ pub(super) struct Usage {
     pub(super) in_progress: u64,
     /// The requests that wait for a client to read earlier replies.
     pub(super) parked: u64,
+    /// The memory of the requests that wait for the server, and the reservations for incoming frames.
     pub(super) request_bytes: u64,
     /// The bytes that count against `largeRequestMaxBytes`.
     pub(super) large_bytes: u64,
-    /// The memory of unread replies and notifications, and of the replaced values that they keep alive.
-    pub(super) reply_bytes: u64,
-    /// The part of `reply_bytes` that is due to replaced values.
-    pub(super) replaced_bytes: u64,
+    /// The memory that waits for a client: uploads, parked requests, unsent frames, and the replaced values in them.
+    pub(super) charge: u64,
 }
 
 impl Usage {
@@ -137,7 +165,6 @@ impl Usage {
         self.parked = self.parked + new.parked - old.parked;
         self.request_bytes = self.request_bytes + new.request_bytes - old.request_bytes;
         self.large_bytes = self.large_bytes + new.large_bytes - old.large_bytes;
-        self.reply_bytes = self.reply_bytes + new.reply_bytes - old.reply_bytes;
-        self.replaced_bytes = self.replaced_bytes + new.replaced_bytes - old.replaced_bytes;
+        self.charge = self.charge + new.charge - old.charge;
     }
 }

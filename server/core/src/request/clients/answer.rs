@@ -8,14 +8,13 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{Id, SessionId, Xid};
 
 use super::conn::PendingRequest;
-use super::intake::PING_XID;
 use super::keeper_write;
 use super::reply::{encode_outcome, is_session_moved};
 use super::traffic::for_each_read;
 use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{CloseCause, ConnId, Output, Outputs, SHED_REASON};
-use crate::reply_frame::ReplyFrame;
+use crate::reply_frame::{PING_XID, ReplyFrame};
 use crate::request::guard::RootAcls;
 use crate::request::older_releases::restore_create2;
 use crate::request::read::{ReadContext, ReadReply, encode, read};

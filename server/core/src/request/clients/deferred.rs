@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use zk_wire::client::OpCode;
 
+use super::account::memory_of;
 use crate::io::ClientFrame;
 
 /// A scheduler queue. Each class of request has its own, so that waiting for one resource does not block requests that
@@ -15,7 +16,7 @@ pub(super) enum Lane {
     /// Any other expensive request that is not a write. It may have to run outside the core's lock, which only one read may
     /// do at a time.
     ExpensiveRead,
-    /// An expensive read whose reply shares its value with the tree, and so needs no memory until that is replaced.
+    /// An expensive read whose reply shares its value with the tree, and so never runs outside the core's lock.
     ValueRead,
     CheapRead,
 }
@@ -24,7 +25,9 @@ pub(super) enum Lane {
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     /// The requests that wait for the fair scheduler, oldest first. All are older than the frames in `Conn::backlog`.
-    pub(super) frames: VecDeque<ClientFrame>,
+    frames: VecDeque<ClientFrame>,
+    /// Invariant: the memory of `frames`.
+    bytes: u64,
     /// The virtual finish time (fair queueing) of the connection's most recently scheduled request.
     pub(super) finish: u64,
     /// The scheduler queue that the connection is in. Invariant: if this is `None` and `frames` is not empty, the
@@ -35,9 +38,28 @@ pub(super) struct Deferred {
 }
 
 impl Deferred {
-    /// Whether a request waits, and the first one is not a write.
-    pub(super) fn is_read_next(&self) -> bool {
-        self.frames.front().is_some_and(|frame| {
+    pub(super) fn frames(&self) -> &VecDeque<ClientFrame> {
+        &self.frames
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn push(&mut self, frame: ClientFrame) {
+        self.bytes += memory_of(&frame);
+        self.frames.push_back(frame);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<ClientFrame> {
+        let frame = self.frames.pop_front()?;
+        self.bytes -= memory_of(&frame);
+        Some(frame)
+    }
+
+    /// Whether the first request is not a write, and the connection is not ready to execute it.
+    pub(super) fn is_read_blocked(&self) -> bool {
+        self.lane.is_none() && self.frames.front().is_some_and(|frame| {
             !matches!(frame, ClientFrame::Request { request, .. } if needs_transaction(request.op()))
         })
     }

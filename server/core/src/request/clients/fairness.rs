@@ -9,7 +9,8 @@
 //! not yet applied. The window provides backpressure when the leader is slow, and limits the expensive work that can be
 //! queued ahead of a cheap write on any server. Each class has a share that the other cannot use up, so neither starves.
 //!
-//! Reads also need room for their replies (`flow.rs`).
+//! Reads wait while the connection's unsent replies fill its send window (`flow.rs`), except those that would need more
+//! memory waiting than answered.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,6 +20,7 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
+use super::account::memory_of;
 use super::conn::Conn;
 use super::deferred::{Deferred, Lane, needs_transaction};
 use super::flow::{self, Flow};
@@ -120,16 +122,6 @@ impl Scheduler {
         }
     }
 
-    /// Returns the connections whose next read waits for room in the reply budget.
-    pub(super) fn waiting_for_memory(&self, flow: &Flow) -> Vec<ConnId> {
-        let lanes = LANES.into_iter().zip(&self.lanes);
-        let closed = lanes.filter(|(lane, _)| !flow.has_room(*lane));
-        closed
-            .flat_map(|(_, waiting)| waiting)
-            .map(|(_, id)| *id)
-            .collect()
-    }
-
     /// Removes a connection from its scheduler queue, if it is in one.
     pub(super) fn unschedule(&mut self, id: ConnId, deferred: &mut Deferred) {
         if let Some(lane) = deferred.lane.take() {
@@ -179,21 +171,39 @@ impl Conn {
     /// Whether the connection may execute a deferred request of the class `lane`. An expensive read must wait until all
     /// earlier requests are answered: if it were queued behind a write, it would bypass the scheduler and run as soon
     /// as that write is applied.
-    fn is_ready_for(&self, lane: Lane, flow: &Flow) -> bool {
+    fn is_ready_for(
+        &self,
+        lane: Lane,
+        frame: &ClientFrame,
+        db: &Database,
+        settings: &AuthSettings,
+        flow: &Flow,
+    ) -> bool {
         self.suspended_until.is_none()
             && self.behind_read.is_none()
-            && self.has_room_for_request(lane, flow)
+            && self.has_room_for_request(lane, frame, db, settings, flow)
             && !self.lease.as_ref().is_some_and(Lease::is_withholding)
             && (!matches!(lane, Lane::ExpensiveRead | Lane::ValueRead) || self.queue.is_empty())
     }
 
-    /// Whether the connection's own limits allow another request of the class `lane`.
-    fn has_room_for_request(&self, lane: Lane, flow: &Flow) -> bool {
+    /// Whether the connection's own limits allow `frame`, a request of the class `lane`.
+    fn has_room_for_request(
+        &self,
+        lane: Lane,
+        frame: &ClientFrame,
+        db: &Database,
+        settings: &AuthSettings,
+        flow: &Flow,
+    ) -> bool {
+        let has_large_reply = || {
+            matches!(frame, ClientFrame::Request { request, .. }
+                if self.estimator(db, settings).reply_bytes(request) >= memory_of(frame))
+        };
         (self.queue.len() as u64) < flow::IN_PROGRESS_MAX
             && match lane {
                 Lane::CheapWrite | Lane::ExpensiveWrite => !self.deferred.is_paused,
                 Lane::CheapRead | Lane::ExpensiveRead | Lane::ValueRead => {
-                    flow.may_read(&self.account)
+                    !(self.account.is_window_full(flow.limits.window_bytes) && has_large_reply())
                 }
             }
     }
@@ -208,9 +218,11 @@ impl Clients {
         frame: ClientFrame,
     ) -> Option<ClientFrame> {
         let conn = self.conns.get_mut(&id)?;
-        if conn.deferred.frames.is_empty() && conn.behind_read.is_none() {
+        if conn.deferred.frames().is_empty() && conn.behind_read.is_none() {
             match conn.classify(db, &self.settings, &frame) {
-                (lane, _) if !conn.has_room_for_request(lane, &self.flow) => {}
+                (lane, _)
+                    if !conn.has_room_for_request(lane, &frame, db, &self.settings, &self.flow) => {
+                }
                 (Lane::CheapRead, _) => return Some(frame),
                 // Room that has just become free belongs to the writes that wait for it.
                 (Lane::CheapWrite, cost)
@@ -222,9 +234,9 @@ impl Clients {
                 _ => {}
             }
         }
-        conn.deferred.frames.push_back(frame);
+        conn.deferred.push(frame);
         self.pending_requests += 1;
-        match conn.deferred.frames.len() {
+        match conn.deferred.frames().len() {
             1 => self.schedule(db, id),
             _ => self.flow.update(id, conn, self.now),
         }
@@ -237,28 +249,23 @@ impl Clients {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
-        if conn.account.is_attended {
-            self.flow.update(id, conn, self.now);
-        }
-        let Some(frame) = conn
-            .deferred
-            .frames
-            .front()
-            .filter(|_| conn.deferred.lane.is_none())
-        else {
-            return;
-        };
-        let (lane, cost) = conn.classify(db, &self.settings, frame);
-        if conn.is_ready_for(lane, &self.flow) {
+        if conn.deferred.lane.is_none()
+            && let Some(frame) = conn.deferred.frames().front()
+            && let (lane, cost) = conn.classify(db, &self.settings, frame)
+            && conn.is_ready_for(lane, frame, db, &self.settings, &self.flow)
+        {
             let deferred = &mut conn.deferred;
             deferred.finish = self.scheduler.virtual_time.max(deferred.finish) + cost;
             deferred.lane = Some(lane);
             self.scheduler.lane(lane).insert((deferred.finish, id));
         }
+        if conn.account.is_attended {
+            self.flow.update(id, conn, self.now);
+        }
     }
 
     /// Returns the connection with the earliest virtual finish time, and that time. Skips the request classes that are
-    /// at their limit of writes in flight, of concurrent large reads or of unread replies.
+    /// at their limit of writes in flight or of concurrent large reads.
     fn next_in_line(&self) -> Option<(u64, ConnId)> {
         let window = &self.scheduler.window;
         let open = LANES
@@ -267,11 +274,8 @@ impl Clients {
             .filter(|(lane, _)| match lane {
                 Lane::CheapWrite => window.has_room(0),
                 Lane::ExpensiveWrite => window.has_room(u64::MAX),
-                Lane::ExpensiveRead => {
-                    self.large_reads < IN_PROGRESS_MAX && self.flow.has_room(*lane)
-                }
-                Lane::ValueRead => self.flow.has_room(*lane),
-                Lane::CheapRead => true,
+                Lane::ExpensiveRead => self.large_reads < IN_PROGRESS_MAX,
+                Lane::ValueRead | Lane::CheapRead => true,
             });
         open.filter_map(|(_, waiting)| waiting.first())
             .min()
@@ -294,24 +298,22 @@ impl Clients {
             let lane = conn.deferred.lane;
             self.scheduler.unschedule(id, &mut conn.deferred);
             self.scheduler.virtual_time = self.scheduler.virtual_time.max(finish);
-            if conn.closing {
-                self.pending_requests -= std::mem::take(&mut conn.deferred.frames).len() as u64;
+            while conn.closing && conn.deferred.pop().is_some() {
+                self.pending_requests -= 1;
             }
-            let Some(frame) = conn.deferred.frames.front() else {
+            let Some(frame) = conn.deferred.frames().front() else {
                 continue;
             };
             // Estimate the cost again: the tree may have changed since the request was scheduled.
             let (now_in, cost) = conn.classify(db, &self.settings, frame);
-            if lane != Some(now_in) || !conn.is_ready_for(now_in, &self.flow) {
+            if lane != Some(now_in)
+                || !conn.is_ready_for(now_in, frame, db, &self.settings, &self.flow)
+            {
                 self.schedule(db, id);
                 continue;
             }
             self.pending_requests -= 1;
-            return conn
-                .deferred
-                .frames
-                .pop_front()
-                .map(|frame| (id, frame, cost));
+            return conn.deferred.pop().map(|frame| (id, frame, cost));
         }
     }
 

@@ -17,14 +17,12 @@ use super::submission::{Submission, SubmissionKind};
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
+use crate::reply_frame::PING_XID;
 use crate::request::acl;
 use crate::request::auth::{self, eager};
 use crate::request::older_releases::replace_create2;
 use crate::sasl::{SaslOutcome, Step};
 use crate::status::{Oversized, PeerEvent};
-
-/// The reserved xid of all ping replies.
-pub(super) const PING_XID: Xid = Xid(-2);
 
 /// The zxid in replies that do not depend on the database, such as authentication results.
 const NO_ZXID: i64 = 0;

@@ -19,7 +19,7 @@
 //! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so nothing is withheld from it.
 //! Local sessions have no lease.
 //!
-//! Frames that were sent earlier may still wait for a slow link. Their writes to the socket pause too (`flow.rs`).
+//! Frames that were sent earlier may still wait for a slow link. Their writes to the socket pause too.
 //!
 //! Silence does not stop every client: kazoo's timer restarts whenever it sends, and an idle ClickHouse waits for a
 //! full T. So the server also resets the connection before the margin begins, which discards what the kernel holds.
@@ -31,10 +31,10 @@ use zk_wire::quorum::SESSIONS_PER_PACKET;
 
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
-use crate::io::{ConnId, Outputs};
+use crate::io::{ConnId, Output, Outputs};
 use crate::reply_frame::ReplyFrame;
 use crate::session::grace_max_ms;
-use crate::status::HoldEndReason;
+use crate::socket::{BEHIND_BYTES, SocketCommand};
 use crate::time::Mono;
 
 /// The lease (the time for which the session cannot expire) that must remain for a frame to be sent, in twentieths of
@@ -55,6 +55,10 @@ const RENEWAL_MIN: u64 = 17;
 /// The longest client silence after which a lease is still renewed, in twentieths of the session timeout. Pings are due
 /// after a third of the timeout, so a longer silence means a missed ping.
 const SILENCE_MAX: u64 = 8;
+
+/// The longest time from a client's last activity to the expiry of its session, if its socket still accepts
+/// notifications, in twentieths of the session timeout. A frozen client's kernel accepts them too.
+const READER_EXPIRY_MAX: u64 = 30;
 
 /// Allowance for clock drift, in twentieths of the session timeout. If the leader does not report whether a session is
 /// alive, the session counts as alive only while this much of its lease remains.
@@ -167,6 +171,10 @@ impl Lease {
         !self.withheld.is_empty()
     }
 
+    pub(super) fn withheld_bytes(&self) -> u64 {
+        self.withheld.iter().map(weight).sum()
+    }
+
     /// Whether a request at `now` can skip the lease bookkeeping: no renewal is needed, and the client's activity was
     /// recorded recently.
     pub(super) fn is_fresh(&self, timeout_ms: i32, now: Mono) -> bool {
@@ -184,6 +192,27 @@ impl Lease {
             full_timeout_ms(timeout_ms).min(twentieths(RENEWAL_MIN, timeout_ms) + 2 * latency_ms);
         (silent_ms <= twentieths(SILENCE_MAX, timeout_ms))
             .then(|| (full_timeout_ms(timeout_ms) - silent_ms).max(min_ms))
+    }
+
+    /// Returns the timeout for a keep-alive of a client that has missed a ping, but has read since then (`read_at`). `None`
+    /// if that would not extend the lease. The leader adds up to `tick_ms` for the grace period and for rounding.
+    fn reader_renewal_ms(
+        &self,
+        timeout_ms: i32,
+        read_at: Mono,
+        tick_ms: u64,
+        now: Mono,
+    ) -> Option<u64> {
+        let missed_ping_at = self
+            .last_active_at
+            .plus(twentieths(SILENCE_MAX, timeout_ms));
+        let expiry = self
+            .last_active_at
+            .plus(twentieths(READER_EXPIRY_MAX, timeout_ms));
+        let until = (expiry.minus(tick_ms + batch_ms(timeout_ms)))
+            .min(now.plus(full_timeout_ms(timeout_ms)));
+        (read_at > missed_ping_at && until > self.valid_until.max(now))
+            .then(|| until.as_ms() - now.as_ms())
     }
 }
 
@@ -209,9 +238,6 @@ pub(super) struct Renewals {
     latency_ms: u64,
     /// The next time to check whether each lease has lapsed. A renewal leaves the entry as it is.
     checks: BTreeSet<(Mono, ConnId)>,
-    /// Invariant: the total memory (`weight`) of the outgoing frames that wait for a lease renewal, over all
-    /// connections.
-    withheld_bytes: u64,
 }
 
 impl Renewals {
@@ -228,17 +254,10 @@ impl Renewals {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Removes and returns the outgoing frames that wait for the renewal of `lease`, and updates `withheld_bytes`.
-    fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<ReplyFrame> {
-        self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
-        std::mem::take(&mut lease.withheld)
-    }
-
-    /// Cancels the renewal request of a closed connection, and drops its withheld frames.
-    pub(super) fn forget(&mut self, id: ConnId, lease: &mut Lease) {
+    /// Cancels the renewal request and the check of a lease that ends.
+    pub(super) fn forget(&mut self, id: ConnId, lease: &Lease) {
         self.requested.remove(&id);
         self.checks.remove(&(lease.check_at, id));
-        self.take_withheld(lease);
     }
 
     fn schedule_check(&mut self, id: ConnId, lease: &mut Lease, at: Mono) {
@@ -262,7 +281,8 @@ impl Clients {
     /// Starts the lease of a connection whose global session is about to be created or revalidated.
     pub(crate) fn begin_lease(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            if let Some(old) = &mut conn.lease {
+            if let Some(old) = &conn.lease {
+                debug_assert!(!old.is_withholding(), "the frames of {id:?} would be lost");
                 self.renewals.forget(id, old);
             }
             let lease = conn.lease.insert(Lease::new(self.now, conn.timeout_ms));
@@ -400,11 +420,11 @@ impl Clients {
             return self.flow.emit(id, conn, frame, self.now, out);
         }
         if let Some(lease) = &mut conn.lease {
-            self.renewals.withheld_bytes += weight(&frame);
+            conn.account.withheld_bytes += weight(&frame);
             lease.withheld.push_back(frame);
-        }
-        if self.renewals.withheld_bytes > self.suspension_limits.bytes_max {
-            self.end_suspension(id, HoldEndReason::Bytes, out);
+            if conn.account.withheld_bytes >= BEHIND_BYTES {
+                self.flow.update(id, conn, self.now);
+            }
         }
     }
 
@@ -413,9 +433,30 @@ impl Clients {
         if let Some(conn) = self.conns.get_mut(&id)
             && let Some(lease) = &mut conn.lease
         {
-            for frame in self.renewals.take_withheld(lease) {
+            for frame in std::mem::take(&mut lease.withheld) {
+                conn.account.withheld_bytes -= weight(&frame);
                 self.flow.emit(id, conn, frame, self.now, out);
             }
+        }
+    }
+
+    /// Pauses the writes of a backlog to its socket while the lease does not permit sending, and resumes them otherwise.
+    pub(super) fn pause_writes_without_lease(
+        &mut self,
+        db: &Database,
+        id: ConnId,
+        out: &mut Outputs,
+    ) {
+        let is_behind = self
+            .conns
+            .get(&id)
+            .is_some_and(|conn| conn.account.is_behind());
+        let is_paused = is_behind && !self.may_send(db, id, FrameKind::Notification);
+        if let Some(conn) = self.conns.get_mut(&id)
+            && std::mem::replace(&mut conn.account.are_writes_paused, is_paused) != is_paused
+        {
+            let command = SocketCommand::PauseWrites(is_paused);
+            out.push(Output::ClientSocket { conn: id, command });
         }
     }
 
@@ -436,6 +477,7 @@ impl Clients {
         &mut self,
         db: &Database,
         grace_ms: u64,
+        tick_ms: u64,
     ) -> Option<Vec<(SessionId, i32)>> {
         let now = self.now;
         self.renewal_deadline().filter(|due| *due <= now)?;
@@ -449,7 +491,10 @@ impl Clients {
             if let Some(lease) = &mut conn.lease
                 && !(conn.established && lease.is_fresh(conn.timeout_ms, now))
                 && !lease.is_renewing(conn.timeout_ms, now)
-                && let Some(ms) = lease.renewal_ms(conn.timeout_ms, self.renewals.latency_ms, now)
+                && let Some(ms) = (lease.renewal_ms(conn.timeout_ms, self.renewals.latency_ms, now))
+                    .or_else(|| {
+                        lease.reader_renewal_ms(conn.timeout_ms, conn.account.read_at, tick_ms, now)
+                    })
             {
                 lease.renewing_since = Some(now);
                 let grace_ms = grace_ms.min(logged_grace_ms(db, conn.session, conn.timeout_ms));
@@ -519,8 +564,11 @@ impl Clients {
                 && db.owns_ephemerals(conn.session)
             {
                 // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close
-                // the connection: the reconnect restarts the session timeout.
-                match lease.is_withholding() && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()
+                // the connection: the reconnect restarts the session timeout. A short renewal only keeps a reader connected.
+                let is_short = valid_until < sent_at.plus(twentieths(RENEWAL_MIN, conn.timeout_ms));
+                match lease.is_withholding()
+                    && !is_short
+                    && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()
                 {
                     true => self.close(id, "renewals take too long for its session timeout", out),
                     false => self.renewals.request(id, 0, now),

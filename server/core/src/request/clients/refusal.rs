@@ -47,7 +47,7 @@ impl Clients {
             *request = PendingRequest::Refused { xid, outcome };
         }
         // Requests that were sent before this refusal are no retries, and pausing each would stall a pipeline.
-        let is_last = at + 1 == conn.queue.len() && conn.deferred.frames.is_empty();
+        let is_last = at + 1 == conn.queue.len() && conn.deferred.frames().is_empty();
         if is_last && !std::mem::replace(&mut conn.deferred.is_paused, true) {
             self.pauses.push_back((self.now.plus(RETRY_PAUSE_MS), id));
         }

@@ -5,7 +5,6 @@ use zk_wire::client::Request;
 
 use super::Clients;
 use super::conn::KeeperUse;
-use super::deferred::Lane;
 use super::traffic::for_each_read;
 use crate::db::Database;
 use crate::io::{ConnId, SharedRead};
@@ -39,11 +38,10 @@ impl Clients {
         let is_ready = conn.established
             && !conn.closing
             && conn.keeper != KeeperUse::Undecided
-            && conn.deferred.frames.is_empty()
+            && conn.deferred.frames().is_empty()
             && conn.suspended_until.is_none()
             && conn.behind_read.is_none()
             && conn.queue.is_empty()
-            && self.flow.has_room(Lane::ValueRead)
             && conn
                 .lease
                 .as_ref()

@@ -35,7 +35,7 @@ impl Conn {
     /// Whether every request that the connection has accepted is in its queue.
     fn has_only_queued_requests(&self) -> bool {
         self.suspended_until.is_none()
-            && self.deferred.frames.is_empty()
+            && self.deferred.frames().is_empty()
             && self.backlog.iter().next().is_none()
             && self.behind_read.is_none()
     }

@@ -65,11 +65,11 @@ use zk_wire::quorum::MoveId;
 
 use super::backlog::BacklogTotals;
 use super::conn::{Conn, PendingRequest};
-use super::intake::PING_XID;
 use super::submission::{ReleasedRequests, Submission, SubmissionKind};
 use super::{Clients, FrameKind, ReconnectingClient};
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
+use crate::reply_frame::PING_XID;
 use crate::status::{HoldEndReason, PeerEvent};
 use crate::time::Mono;
 
@@ -100,7 +100,7 @@ impl Conn {
     /// because the leader executes a closeSession even if the session has moved to another server.
     fn has_queued_close(&self) -> bool {
         self.deferred
-            .frames
+            .frames()
             .iter()
             .chain(self.backlog.iter())
             .any(|frame| {

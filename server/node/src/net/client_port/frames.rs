@@ -1,4 +1,4 @@
-//! Reads length-prefixed frames from a client's socket. A long frame is read only once the core has admitted it.
+//! Reads length-prefixed frames from a client's socket. A long frame is read only as far as the core admits it.
 
 mod blocks;
 
@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
+use futures::FutureExt;
 use quorate_observability::metrics::Limit;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use zk_core::socket::{PROGRESS_BYTES, ReadCredit, SocketEvent};
@@ -22,6 +23,9 @@ use crate::net::client_port::state::ClientPort;
 /// Buffer space reserved for one socket read, in bytes.
 const READ_CHUNK: usize = 8 * 1024;
 
+/// The factor by which the buffer of an upload grows. Its untouched pages are not resident.
+const GROWTH: usize = 4;
+
 /// Frames of at least this many bytes are split off the read buffer instead of copied. At this size, the spare capacity
 /// that they retain is negligible.
 const OWN_BUFFER_BYTES: usize = 256 * 1024;
@@ -35,7 +39,7 @@ const AHEAD_MAX: usize = 64 * 1024;
 /// A frame received from a client, without its length prefix.
 pub(super) struct Frame {
     pub(super) payload: Bytes,
-    /// The bytes that the core has reserved for the frame; 0 if it was not announced.
+    /// The length that was announced to the core; 0 if the frame is too short for that.
     pub(super) announced: usize,
 }
 
@@ -53,8 +57,10 @@ pub(super) struct FrameReader<'a, R> {
     /// The connection that the core knows; `None` until the connect request has arrived.
     pub(super) owner: Option<(ConnId, Arc<Client>)>,
     pub(super) credit: ReadCredit,
-    /// The bytes that the core has reserved for the incoming frame.
+    /// The length of the incoming frame, if it was announced to the core.
     announced: usize,
+    /// The buffered bytes at the last announcement.
+    reported: usize,
 }
 
 impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
@@ -69,6 +75,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
             owner: None,
             credit: ReadCredit::default(),
             announced: 0,
+            reported: 0,
         }
     }
 
@@ -187,17 +194,31 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         }))
     }
 
-    /// Waits until the core has reserved `len` bytes for the incoming frame.
+    fn buffered_len(&self) -> usize {
+        self.buf.len() + self.blocks.as_ref().map_or(0, |blocks| blocks.len())
+    }
+
+    /// Reports the state of an incoming frame of `len` bytes, and waits until the core admits the rest.
     async fn announce(&mut self, len: usize) -> Result<(), CloseReason> {
         if let Some((conn, client)) = &self.owner {
-            let (conn, event) = (*conn, SocketEvent::Announced(len as u64));
+            (self.announced, self.reported) = (len, self.buffered_len());
+            let (conn, len, received) = (*conn, len as u64, self.reported as u64);
+            let event = SocketEvent::Uploading { len, received };
             self.port
                 .send(ClientMessage::Socket { conn, event })
                 .await?;
             client.admitted.notified().await;
-            self.announced = len;
         }
         Ok(())
+    }
+
+    /// Repeats the announcement of the incoming frame if it has grown enough. Returns whether it has.
+    async fn report_progress(&mut self) -> Result<bool, CloseReason> {
+        let is_due = self.announced > 0 && self.buffered_len() >= self.reported + PROGRESS_BYTES;
+        if is_due {
+            self.announce(self.announced).await?;
+        }
+        Ok(is_due)
     }
 
     /// Reads more bytes into the buffer. Fails on EOF, an I/O error or corrupt compressed data.
@@ -212,24 +233,36 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         self.read_socket(READ_CHUNK).await
     }
 
-    /// Reads until `len` bytes from the socket are buffered, in one allocation, and reports the progress to the core.
+    /// Reads until `len` bytes from the socket are buffered. Must be called right after an admission, or for a short `len`.
     async fn read_until(&mut self, len: usize) -> Result<(), CloseReason> {
-        let mut reported = self.unread().len();
-        while let buffered = self.unread().len()
-            && buffered < len
-        {
-            if let Some((conn, _)) = self.owner
-                && buffered >= reported + PROGRESS_BYTES
+        let mut is_admitted = true;
+        while self.unread().len() < len {
+            self.grow(len);
+            match is_admitted
+                .then(|| self.read_socket(0).now_or_never())
+                .flatten()
             {
-                let event = SocketEvent::Receiving;
-                self.port
-                    .send(ClientMessage::Socket { conn, event })
-                    .await?;
-                reported = buffered;
+                Some(read) => read?,
+                None => {
+                    is_admitted = self.report_progress().await?;
+                    if !is_admitted {
+                        self.read_socket(0).await?;
+                    }
+                }
             }
-            self.read_socket(len - buffered).await?;
         }
         Ok(())
+    }
+
+    /// Enlarges a full buffer towards `len` bytes, so that an upload occupies little more than what has arrived, and a
+    /// complete frame has no spare capacity.
+    fn grow(&mut self, len: usize) {
+        let buf = self.blocks.as_deref_mut().unwrap_or(&mut self.buf);
+        if buf.len() == buf.capacity() {
+            let mut larger = BytesMut::with_capacity(len.min(GROWTH * buf.len().max(READ_CHUNK)));
+            larger.extend_from_slice(buf);
+            *buf = larger;
+        }
     }
 
     /// Reads from the socket once, with room for at least `wanted` bytes if a frame is incomplete.

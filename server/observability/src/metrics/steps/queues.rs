@@ -15,6 +15,8 @@ const RETAINED_CAPACITY_MAX: usize = 16;
 pub(super) enum RequestClass {
     /// A request that waits only for earlier requests on its connection.
     Read,
+    /// A ping, whose reply the core delays on purpose to batch the renewals of leases.
+    Ping,
     /// A request that waits for the leader: a write, a `sync` or a connect request.
     Write,
     /// A `closeSession` request, which waits for the leader and is the last request on its connection.
@@ -35,6 +37,8 @@ impl RequestClass {
         };
         if op == OpCode::CloseSession {
             Self::Close
+        } else if op == OpCode::Ping {
+            Self::Ping
         } else if op.is_write() || op == OpCode::Sync {
             Self::Write
         } else {
@@ -75,7 +79,7 @@ pub(super) struct RequestQueues {
 impl RequestQueues {
     fn count(&mut self, asks: RequestClass) -> &mut u64 {
         match asks {
-            RequestClass::Read => &mut self.reads,
+            RequestClass::Read | RequestClass::Ping => &mut self.reads,
             RequestClass::Write | RequestClass::Close => &mut self.writes,
         }
     }

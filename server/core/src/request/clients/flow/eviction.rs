@@ -1,61 +1,45 @@
-//! Closes connections that wait for their clients, when waiting longer would cost others.
+//! Resets connections whose clients keep memory alive.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::{report, stalled_share};
+use super::report;
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
 use crate::request::clients::Clients;
-use crate::request::clients::account::Account;
-use crate::request::clients::conn::Conn;
-use crate::status::{FlowEvent, Wait};
+use crate::status::FlowEvent;
 
-/// How long a budget may stay full before a connection is reset. A shorter time would close clients whose link loses a
-/// few packets.
-const PATIENCE_MS: u64 = 2000;
-
-/// A client whose reads wait is closed after this many session timeouts without progress. One timeout is not enough,
+/// A client with a full window is reset after this many session timeouts without progress. One timeout is not enough,
 /// because a proxy or a slow application takes about 100 KiB at a time.
-const STALLED_TIMEOUTS: u64 = 3;
+const STOPPED_TIMEOUTS: u64 = 3;
 
-/// Nothing can delay notifications, or the replacement of a value. At this multiple of the reply budget, connections
-/// are reset without a grace period.
-const CEILING_FACTOR: u64 = 3;
+const AT_LIMIT: &str = "it has unread replies or notifications or an incomplete request, and slow clients have reached \
+    their memory limit; check its network, or raise the server's memory or quorate.replies.bytesMax";
 
-const REPLIES: &str = "it has unread replies or notifications, and those of all clients exceed quorate.replies.bytesMax";
-
-const REQUESTS: &str = "it has requests that are incomplete or wait behind unread replies, and other clients \
-                        need that memory; check its network, or raise the memory limit";
-
-fn reply_charge(account: &Account) -> u64 {
-    account.usage.reply_bytes
-}
-
-/// The memory of requests that only the client can free.
-fn request_charge(account: &Account) -> u64 {
-    if account.usage.parked > 0 {
-        account.usage.request_bytes
-    } else if account.is_uploading() {
-        account.reserved.bytes
-    } else {
-        0
-    }
+/// Selects connections until the remaining charges are within `limit`. Each entry is a connection, its charge, and the
+/// milliseconds since it last caught up. The largest product goes first, and among equal ones the largest charge.
+fn victims(mut charges: Vec<(ConnId, u64, u64)>, limit: u64) -> Vec<ConnId> {
+    let mut total: u64 = charges.iter().map(|(_, charge, _)| charge).sum();
+    charges.sort_by_key(|&(_, charge, ms)| Reverse((charge.saturating_mul(ms), charge)));
+    let selected = charges.into_iter().map_while(|(id, charge, _)| {
+        let is_needed = total > limit;
+        total -= charge;
+        is_needed.then_some(id)
+    });
+    selected.collect()
 }
 
 impl Clients {
-    fn attended(&self) -> impl Iterator<Item = (ConnId, &Account)> {
-        let account = |id: &ConnId| Some((*id, &self.conns.get(id)?.account));
-        self.flow.attended.iter().filter_map(account)
-    }
-
     /// Divides each value that the tree no longer has among the replies that keep it alive. The caller updates the sums.
     pub(super) fn charge_replaced_values(&mut self, db: &Database) {
         // Keyed by address, and therefore never iterated.
         let mut holders = BTreeMap::new();
-        for value in self
-            .attended()
-            .flat_map(|(_, account)| &account.unsent.values)
-        {
+        let attended = self
+            .flow
+            .attended
+            .iter()
+            .filter_map(|id| self.conns.get(id));
+        for value in attended.flat_map(|conn| &conn.account.unsent.values) {
             let entry = holders.entry(value.address());
             entry.or_insert_with(|| (0, db.holds(value))).0 += 1;
         }
@@ -72,25 +56,35 @@ impl Clients {
         }
     }
 
-    /// Resets the clients that have stopped reading their replies. If the memory budget for requests or replies stays full
-    /// while other clients wait for it, also resets connections that use that memory.
-    pub(super) fn evict(&mut self, db: &Database, out: &mut Outputs) {
-        let clock_ms = self.flow.clock_ms;
-        let has_stopped = |id: &ConnId| {
-            self.conns.get(id).is_some_and(
-                |Conn {
-                     account,
-                     timeout_ms,
-                     ..
-                 }| {
-                    let max_ms = STALLED_TIMEOUTS * u64::from(timeout_ms.unsigned_abs());
-                    account.is_behind()
-                        && account.usage.parked > 0
-                        && clock_ms - account.progress_at_ms > max_ms
-                },
-            )
-        };
-        for id in Vec::from_iter(self.flow.attended.iter().copied().filter(has_stopped)) {
+    pub(super) fn enforce_limit(&mut self, out: &mut Outputs) {
+        if self.flow.total.charge <= self.flow.charges_max {
+            return;
+        }
+        let charges = self.flow.attended.iter().filter_map(|id| {
+            let account = &self.conns.get(id)?.account;
+            let behind_ms = self
+                .now
+                .as_ms()
+                .saturating_sub(account.caught_up_at.as_ms());
+            Some((*id, account.usage.charge, behind_ms))
+        });
+        for id in victims(charges.collect(), self.flow.charges_max) {
+            report(FlowEvent::Evicted, out);
+            self.reset(id, AT_LIMIT, out);
+        }
+    }
+
+    pub(super) fn reset_if_stopped(&mut self, id: ConnId, out: &mut Outputs) {
+        if let Some(conn) = self.conns.get(&id)
+            && let max_ms = STOPPED_TIMEOUTS * u64::from(conn.timeout_ms.unsigned_abs())
+            && conn.account.is_window_full(self.flow.limits.window_bytes)
+            && self.now
+                > conn
+                    .account
+                    .read_at
+                    .max(conn.account.caught_up_at)
+                    .plus(max_ms)
+        {
             report(FlowEvent::Stalled, out);
             self.reset(
                 id,
@@ -98,96 +92,8 @@ impl Clients {
                 out,
             );
         }
-
-        let overdue_ms =
-            |since: Option<u64>| Some(clock_ms - since?).filter(|ms| *ms > PATIENCE_MS);
-        let needs_memory = |(_, account): (_, &Account)| {
-            account
-                .ask
-                .is_some_and(|ask| ask.wait == Some(Wait::Memory))
-        };
-        if let Some(full_ms) = overdue_ms(self.flow.requests_full_since)
-            && self.attended().any(needs_memory)
-        {
-            let limit = stalled_share(self.flow.requests_max);
-            self.make_room(db, request_charge, (limit, full_ms), REQUESTS, out);
-        }
-
-        let budget = self.flow.replies_max;
-        let ceiling = budget.saturating_mul(CEILING_FACTOR);
-        let is_caught_up = |id: &ConnId| {
-            self.conns
-                .get(id)
-                .is_some_and(|conn| !conn.account.is_behind())
-        };
-        if self.flow.total.reply_bytes >= ceiling {
-            self.make_room(db, reply_charge, (ceiling, u64::MAX), REPLIES, out);
-        } else if let Some(full_ms) = overdue_ms(self.flow.replies_full_since)
-            && (self.scheduler.waiting_for_memory(&self.flow).iter()).any(is_caught_up)
-        {
-            self.make_room(db, reply_charge, (budget, full_ms), REPLIES, out);
-        }
-    }
-
-    /// Resets connections to free memory in a budget of `limit` bytes, which has been full for `full_ms`.
-    ///
-    /// Stalled clients may together keep a quarter of the budget, because a short network outage also looks like a stall.
-    /// That quarter is given to sessions with ephemeral znodes first, since a disconnect suspends their locks, and within each
-    /// group to the connections that use the least memory. All other stalled clients are reset.
-    ///
-    /// If the budget is still full, the connections that use the most memory are reset too. Each gets a grace period inversely
-    /// proportional to its share, so that many small readers can all finish.
-    fn make_room(
-        &mut self,
-        db: &Database,
-        charge: fn(&Account) -> u64,
-        (limit, full_ms): (u64, u64),
-        why: &'static str,
-        out: &mut Outputs,
-    ) {
-        let entry = |(id, account): (ConnId, &Account)| {
-            (
-                charge(account),
-                account.unsent.bytes,
-                id,
-                self.flow.is_stalled(account),
-            )
-        };
-        let mut charges: Vec<_> = self.attended().map(entry).collect();
-        let mut held: u64 = charges.iter().map(|(charge, ..)| charge).sum();
-        if held < limit {
-            return;
-        }
-        let holds_lock = |id| {
-            self.conns
-                .get(&id)
-                .is_some_and(|conn| db.owns_ephemerals(conn.session))
-        };
-        charges.sort_by_cached_key(|&(charge, unsent, id, _)| (!holds_lock(id), charge, unsent));
-        let (mut room, mut victims) = (limit / 4, Vec::new());
-        charges.retain(|&(charge, _, id, is_stalled)| {
-            let pays = is_stalled && charge > room;
-            if pays {
-                held -= charge;
-                victims.push(id);
-            } else if is_stalled {
-                room -= charge;
-            }
-            !pays
-        });
-        // Reset the heaviest users of memory first, because the rate-limited log names only the first few disconnected clients.
-        victims.reverse();
-        charges.sort_unstable_by(|one, other| other.cmp(one));
-        for (charge, _, id, _) in charges {
-            let is_due = charge.saturating_mul(full_ms) >= limit.saturating_mul(PATIENCE_MS / 2);
-            if held >= limit && is_due {
-                held -= charge;
-                victims.push(id);
-            }
-        }
-        for id in victims {
-            report(FlowEvent::Evicted, out);
-            self.reset(id, why, out);
-        }
     }
 }
+
+#[cfg(test)]
+mod tests;

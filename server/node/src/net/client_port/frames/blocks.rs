@@ -1,7 +1,7 @@
-//! Fills the frame buffer of a compressed connection, within the memory budget for requests.
+//! Fills the frame buffer of a compressed connection, as far as the core admits it.
 //!
 //! A long block is announced like a long frame. It must lie within one frame, so that the frame takes over its
-//! reservation. ClickHouse complies, because it ends a block after each request.
+//! charge. ClickHouse complies, because it ends a block after each request.
 
 use bytes::{Buf, BytesMut};
 use tokio::io::AsyncRead;
@@ -18,6 +18,7 @@ impl<R: AsyncRead + Unpin> FrameReader<'_, R> {
         if self.buf.is_empty() {
             self.buf = BytesMut::new();
         }
+        self.report_progress().await?;
         let header = self.read_block_header().await?;
         let len = header.plain_len();
         let is_long = len as u64 > CREDIT_BYTES;
@@ -26,11 +27,13 @@ impl<R: AsyncRead + Unpin> FrameReader<'_, R> {
             if len > 4 + self.len_max() {
                 return Err(self.too_long(format_args!("a compressed block of {len} plain bytes")));
             }
-            if len > 4 + self.announced {
-                self.announce(len - 4).await?;
-            }
+            self.announce(self.announced.max(len - 4)).await?;
         }
         self.read_until(header.wire_len()).await?;
+        if is_long {
+            // A few bytes can expand to the whole frame, and the admission may have ended while they were on their way.
+            self.announce(self.announced).await?;
+        }
         if let Some(blocks) = &mut self.blocks {
             header.decode(blocks, &mut self.buf).map_err(corrupt)?;
             blocks.advance(header.wire_len());
