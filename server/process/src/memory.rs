@@ -1,8 +1,8 @@
 //! Detects the memory limit of this process and divides it into budgets.
 //!
 //! The tree and its snapshot need the most memory, and their size is up to the users. Memory that clients can make the
-//! server hold gets small budgets: an eighth each for unread replies, incoming requests and watches, and less for
-//! sessions and the committed log. Together, these budgets take less than half of the memory. The disk backlog and the
+//! server hold gets small budgets: an eighth each for one reply, incoming requests and watches, and less for
+//! sessions and the committed log. Slow clients may together keep three times the largest reply alive. The disk backlog and the
 //! send queues to other servers have separate limits. The queues shrink when little memory is free (`memory/pressure.rs`).
 
 pub mod pressure;
@@ -80,9 +80,9 @@ pub fn history_limits(s: &Settings) -> HistoryLimits {
 /// The memory budgets for queues, watches and sessions, derived from the memory limit of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryBudgets {
-    /// Maximum bytes of replies and watch events that clients have not yet read.
+    /// Maximum bytes of one reply, and a third of the memory for all slow clients.
     pub replies_bytes: u64,
-    /// Maximum bytes of requests that are being received or processed.
+    /// Maximum bytes of requests that wait for the server.
     pub requests_bytes: u64,
     /// Maximum bytes used by watches.
     pub watches_bytes: u64,

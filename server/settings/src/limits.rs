@@ -46,8 +46,7 @@ pub struct Limits {
 /// Limits on the server memory that clients can occupy. A limit that is `None` is derived from the available memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimits {
-    /// `quorate.replies.bytesMax`: the maximum size of replies that clients have not read yet, summed over all
-    /// connections.
+    /// `quorate.replies.bytesMax`: the maximum size of one reply, and a third of the memory for all slow clients.
     pub replies_bytes: Option<u64>,
     /// `quorate.watches.bytesMax`: the maximum memory for the watches of this server's clients.
     pub watches_bytes: Option<u64>,

@@ -50,7 +50,7 @@ pub enum Limit {
     PeerConnections,
     /// Only the file descriptors reserved for the log, snapshots and peers remain, so a connection is closed.
     Descriptors,
-    /// The replies and notifications of all clients exceeded `quorate.replies.bytesMax`, so large reads wait.
+    /// Slow clients, or the frames of one input, exceeded what `quorate.replies.bytesMax` allows, so a connection is closed.
     RepliesBytes,
     /// `quorate.watches.bytesMax` was reached, so a new watch is refused.
     WatchesBytes,

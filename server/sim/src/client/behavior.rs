@@ -9,7 +9,7 @@ use crate::dice::Dice;
 use crate::queue::Us;
 use crate::workload::create_persistent;
 
-/// The number of large znodes. Together they exceed the reply budget.
+/// The number of large znodes. Together they exceed the smaller limit for slow clients.
 const VALUES: usize = 64;
 
 /// The size of a large znode: big enough that the server treats a read as expensive, and that the reply shares the value

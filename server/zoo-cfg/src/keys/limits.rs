@@ -9,7 +9,7 @@ pub(super) const LIMITS: &[Key] = &[
         .doc("requests in progress before the server stops reading. Shared by the voters"),
     key("quorate.replies.bytesMax", Prefixed, integer(0, "268435456"))
         .effective_default("by memory")
-        .doc("bytes of replies that clients have not read"),
+        .doc("maximum bytes of one reply. [Slow clients](limits.md#slow-clients) may together take three times as much"),
     key("quorate.watches.bytesMax", Prefixed, integer(0, "268435456"))
         .effective_default("by memory")
         .doc("bytes of all watches on this server"),
