@@ -198,6 +198,12 @@ impl SendMeter {
         }
     }
 
+    /// Returns the unsent bytes of notifications and ping replies.
+    #[must_use]
+    pub fn notification_bytes(&self) -> u64 {
+        self.notification_bytes
+    }
+
     /// Whether a read may be tried with [`crate::Peer::read_shared`]. `own_bytes` is as in [`Unsent`].
     #[must_use]
     pub fn allows_shared_read(&self, limits: &FlowLimits, own_bytes: u64) -> bool {

@@ -358,10 +358,16 @@ fn reader_of_notifications_outlasts_a_late_ping_but_not_one_and_a_half_timeouts(
         let (mut c, writer) = ensemble();
         let conn = watcher(&mut c, writer, "/lock");
         notify(&mut c, writer, 100);
+        // A cache has replies among its notifications.
+        c.send_all(1, conn, (3..=100).map(|xid| (xid, exists("/", false))));
         for tenth in 1..=15 {
             c.run(TIMEOUT_MS / 10);
             if tenth >= outage {
-                report(&mut c, conn, unsent(1_000_000 - tenth * 20_000, 0));
+                report(
+                    &mut c,
+                    conn,
+                    unsent(1_000_000 - tenth * 20_000, 8_000 - tenth * 100),
+                );
             }
             notify(&mut c, writer, 1);
             let is_reset = c.resets.contains(&conn);

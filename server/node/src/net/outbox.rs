@@ -32,6 +32,11 @@ const CHUNK_BYTES: usize = 32 * 1024;
 /// Initial capacity in bytes of the buffer that coalesces small payloads. An idle connection has no such buffer.
 const TAIL_MIN_BYTES: usize = 1024;
 
+/// A burst of notifications begins with this many short writes, between which the other sockets write. The watchers of a znode may
+/// share a link. If each sent a whole congestion window at once, the last ones would lose theirs, and back off in lockstep.
+const BURST_WRITES: u8 = 2;
+const BURST_WRITE_BYTES: usize = 4096;
+
 /// Timeout for writing the last bytes of a closing connection. Long enough for a healthy peer.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -65,6 +70,8 @@ struct State {
     /// Whether the driver has a pending request to report this queue's size to the core. Prevents duplicate requests.
     is_report_claimed: bool,
     is_paused: bool,
+    /// The number of short writes that are left of [`BURST_WRITES`].
+    burst_writes: u8,
     finished: Option<String>,
     /// Whether the queue was discarded, after which nothing more is written.
     discarded: bool,
@@ -233,10 +240,16 @@ impl Outbox {
         if is_free && state.tail.is_empty() {
             return;
         }
+        let is_burst = state.writer == Writer::Nobody
+            && state.meter.notification_bytes()
+                > u64::from(BURST_WRITES) * BURST_WRITE_BYTES as u64;
+        if is_burst {
+            state.burst_writes = BURST_WRITES;
+        }
         let Some(socket) = state
             .direct
             .socket()
-            .filter(|_| is_free && !state.is_paused)
+            .filter(|_| is_free && !state.is_paused && !is_burst)
         else {
             drop(state);
             return self.wake.notify_one();
@@ -335,9 +348,13 @@ impl Outbox {
             let mut chunks = Chunks::new(chunks);
             while !chunks.is_empty() {
                 let resumed = self.resumed.notified();
-                match self.may_write() {
-                    true => self.written(chunks.write_some(socket).await?),
-                    false => resumed.await,
+                let Some(len_max) = self.next_write_len() else {
+                    resumed.await;
+                    continue;
+                };
+                self.written(chunks.write_some(socket, len_max).await?);
+                if len_max == BURST_WRITE_BYTES {
+                    tokio::task::yield_now().await;
                 }
             }
             socket.flush().await
@@ -373,9 +390,19 @@ impl Outbox {
         (chunks, state.finished.clone())
     }
 
-    fn may_write(&self) -> bool {
-        let state = self.lock();
-        !state.is_paused && !state.discarded
+    /// Returns the most bytes for the next write; `None` if nothing may be written.
+    fn next_write_len(&self) -> Option<usize> {
+        let mut state = self.lock();
+        if state.is_paused || state.discarded {
+            return None;
+        }
+        let len = if state.burst_writes > 0 {
+            BURST_WRITE_BYTES
+        } else {
+            usize::MAX
+        };
+        state.burst_writes = state.burst_writes.saturating_sub(1);
+        Some(len)
     }
 
     fn written(&self, written: Written) {

@@ -16,9 +16,9 @@ mod eviction;
 
 use std::collections::BTreeSet;
 
-use super::Clients;
 use super::account::{Account, Ask, Usage, memory_of};
 use super::conn::Conn;
+use super::{Clients, WINDOW_EXPENSIVE};
 use crate::config::{ClientLimits, FlowLimits};
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
@@ -63,7 +63,9 @@ impl Flow {
 
     pub(super) fn set_limits(&mut self, limits: &ClientLimits, free_bytes: u64) {
         self.limits = limits.flow;
-        self.requests_max = limits.flow.requests_bytes.min(free_bytes);
+        // Requests beyond the write window only wait, and must leave memory for the disk backlog: a learner without it drops out.
+        let affordable = (free_bytes / 4).max(WINDOW_EXPENSIVE).min(free_bytes);
+        self.requests_max = limits.flow.requests_bytes.min(affordable);
         self.charges_max = (limits.replies_bytes.min(free_bytes)).saturating_mul(CHARGES_FACTOR);
     }
 
@@ -176,8 +178,8 @@ impl Clients {
         true
     }
 
-    /// Replaces the estimate of a send queue by the shell's report. Returns true if the client reads towards a reply,
-    /// because some clients send no pings while they wait for one.
+    /// Replaces the estimate of a send queue by the shell's report. Returns true if that counts as a ping: the client reads
+    /// mostly replies, during which some libraries send nothing, or its pings cannot arrive.
     fn replace_unsent(
         &mut self,
         db: &Database,
@@ -189,13 +191,17 @@ impl Clients {
             return false;
         };
         let account = &mut conn.account;
-        let has_read = unsent.bytes < account.unsent.bytes;
-        let is_alive = has_read && account.unsent.reply_bytes > 0;
+        let read = account.unsent.bytes.saturating_sub(unsent.bytes);
+        let replies_read = account
+            .unsent
+            .reply_bytes
+            .saturating_sub(unsent.reply_bytes);
+        let is_alive = read > 0 && (replies_read > read / 2 || account.ask().is_some());
         if unsent.values.is_empty() {
             account.replaced_bytes = 0;
         }
         account.unsent = unsent;
-        if has_read {
+        if read > 0 {
             account.read_at = self.now;
         }
         self.flow.update(id, conn, self.now);

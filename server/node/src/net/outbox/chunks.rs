@@ -74,10 +74,11 @@ impl Chunks {
         self.queue.is_empty()
     }
 
-    /// Writes a whole stream, or as many bytes as one write accepts.
+    /// Writes a whole stream, or as many of `len_max` bytes as one write accepts.
     pub(super) async fn write_some<W: AsyncWrite + Unpin>(
         &mut self,
         socket: &mut W,
+        mut len_max: usize,
     ) -> io::Result<Written> {
         let is_stream = |chunk: &mut Chunk| matches!(chunk, Chunk::Stream(_));
         if let Some(Chunk::Stream(pieces)) = self.queue.pop_front_if(is_stream) {
@@ -92,7 +93,9 @@ impl Chunks {
             .iter_mut()
             .zip(self.queue.iter().map_while(Chunk::bytes))
         {
-            *slice = IoSlice::new(bytes.get(skip..).unwrap_or_default());
+            let rest = bytes.get(skip..).unwrap_or_default();
+            *slice = IoSlice::new(rest.get(..len_max).unwrap_or(rest));
+            len_max -= slice.len();
             (count, skip) = (count + 1, 0);
         }
         let bytes = socket.write_vectored(slices.split_at(count).0).await?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -43,6 +44,21 @@ async fn partial_writes_of_many_chunks_continue_at_the_right_byte() {
         .unwrap();
     assert!(read == expected);
     assert_eq!(writer.await.unwrap().unwrap(), "done");
+}
+
+#[tokio::test]
+async fn sockets_take_turns_at_the_start_of_a_burst_of_notifications() {
+    let (outboxes, mut sockets) = (
+        [(); 2].map(|()| Outbox::new(1 << 20)),
+        [Vec::new(), Vec::new()],
+    );
+    for (outbox, socket) in outboxes.iter().zip(&mut sockets) {
+        outbox.push_frame(&ReplyFrame::event(frame(3 * BURST_WRITE_BYTES)));
+        outbox.flush_inline();
+        outbox.finish("done");
+        assert!(outbox.drain_to(socket).now_or_never().is_none());
+    }
+    assert_eq!(sockets.map(|written| written.len()), [BURST_WRITE_BYTES; 2]);
 }
 
 #[test]
