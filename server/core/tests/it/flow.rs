@@ -354,7 +354,7 @@ fn withheld_notifications_are_charged_like_unsent_ones() {
 #[test]
 fn reader_of_notifications_outlasts_a_late_ping_but_not_one_and_a_half_timeouts() {
     // Each case is the end of an outage, and the least silence that the connection survives, in tenths of the timeout.
-    for (outage, survived) in [(0, 12), (5, 12), (8, 12), (u64::MAX, 8)] {
+    for (outage, survived) in [(0, 11), (5, 11), (8, 11), (u64::MAX, 8)] {
         let (mut c, writer) = ensemble();
         let conn = watcher(&mut c, writer, "/lock");
         notify(&mut c, writer, 100);

@@ -219,10 +219,10 @@ impl Clients {
     ) -> Option<ClientFrame> {
         let conn = self.conns.get_mut(&id)?;
         if conn.deferred.frames().is_empty() && conn.behind_read.is_none() {
+            let has_room =
+                |lane| conn.has_room_for_request(lane, &frame, db, &self.settings, &self.flow);
             match conn.classify(db, &self.settings, &frame) {
-                (lane, _)
-                    if !conn.has_room_for_request(lane, &frame, db, &self.settings, &self.flow) => {
-                }
+                (lane, _) if !has_room(lane) => {}
                 (Lane::CheapRead, _) => return Some(frame),
                 // Room that has just become free belongs to the writes that wait for it.
                 (Lane::CheapWrite, cost)

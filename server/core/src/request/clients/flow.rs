@@ -125,14 +125,9 @@ impl Flow {
     pub(super) fn check_invariants<'a>(&self, conns: impl Iterator<Item = (&'a ConnId, &'a Conn)>) {
         let (mut total, mut attended) = (Usage::default(), BTreeSet::new());
         let mut queues = <[BTreeSet<_>; 2]>::default();
-        for (
-            id,
-            Conn {
-                account, deferred, ..
-            },
-        ) in conns
-        {
-            let usage = account.measure(deferred, self.limits.window_bytes);
+        for (id, conn) in conns {
+            let account = &conn.account;
+            let usage = account.measure(&conn.deferred, self.limits.window_bytes);
             assert_eq!(account.usage, usage, "{id:?}");
             total.replace(Usage::default(), usage);
             attended.extend((usage.charge > 0 || account.incoming.is_some()).then_some(*id));
@@ -191,11 +186,9 @@ impl Clients {
             return false;
         };
         let account = &mut conn.account;
-        let read = account.unsent.bytes.saturating_sub(unsent.bytes);
-        let replies_read = account
-            .unsent
-            .reply_bytes
-            .saturating_sub(unsent.reply_bytes);
+        let old = &account.unsent;
+        let read = old.bytes.saturating_sub(unsent.bytes);
+        let replies_read = old.reply_bytes.saturating_sub(unsent.reply_bytes);
         let is_alive = read > 0 && (replies_read > read / 2 || account.ask().is_some());
         if unsent.values.is_empty() {
             account.replaced_bytes = 0;

@@ -57,8 +57,9 @@ const RENEWAL_MIN: u64 = 17;
 const SILENCE_MAX: u64 = 8;
 
 /// The longest time from a client's last activity to the expiry of its session, if its socket still accepts
-/// notifications, in twentieths of the session timeout. A frozen client's kernel accepts them too.
-const READER_EXPIRY_MAX: u64 = 30;
+/// notifications, in twentieths of the session timeout. A frozen client's kernel accepts them too, and may still send
+/// its last requests. This leaves a tenth for those, of the one and a half timeouts within which it loses its locks.
+const READER_EXPIRY_MAX: u64 = 28;
 
 /// Allowance for clock drift, in twentieths of the session timeout. If the leader does not report whether a session is
 /// alive, the session counts as alive only while this much of its lease remains.

@@ -31,9 +31,7 @@ pub(super) fn queue([memory, requests]: &mut [Queue; 2], wait: Option<Wait>) -> 
 impl Flow {
     /// Returns the limit that keeps `frame` from being admitted with `bytes` of memory.
     fn wait_of(&self, conn: &Conn, frame: &Incoming, bytes: u64) -> Option<Wait> {
-        let Conn {
-            account, deferred, ..
-        } = conn;
+        let (account, deferred) = (&conn.account, &conn.deferred);
         let (total, own) = (&self.total, &account.usage);
         let covered = if frame.is_complete {
             frame.len
@@ -122,12 +120,7 @@ impl Clients {
         let Some(conn) = self.conns.get_mut(&id) else {
             return false;
         };
-        let Some(
-            mut frame @ Incoming {
-                ask: Some(mut ask), ..
-            },
-        ) = conn.account.incoming
-        else {
+        let Some((mut frame, mut ask)) = conn.account.incoming.zip(conn.account.ask()) else {
             return false;
         };
         let wait = self.flow.wait_of(conn, &frame, ask.bytes);
