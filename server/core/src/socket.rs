@@ -53,7 +53,8 @@ impl FlowLimits {
 #[derive(Debug)]
 pub enum SocketEvent {
     /// A frame that [`FlowLimits::needs_announcement`] has begun, or has grown by [`PROGRESS_BYTES`]. The shell reads no
-    /// further until [`SocketCommand::Admit`], and may then read all that has arrived before it reports again.
+    /// further until [`SocketCommand::Admit`]. Except after the first, it may then read all that has arrived before it
+    /// reports again.
     Uploading {
         /// The length of the frame.
         len: u64,

@@ -272,7 +272,7 @@ impl Checks {
         self.local.logged(txn)
     }
 
-    /// Whether a `closeSession` transaction has been proposed for `session`.
+    /// Whether a `closeSession` transaction has been proposed for `session`, or waits for that after its expiry.
     pub(crate) fn is_close_proposed(&self, session: SessionId) -> bool {
         self.close_proposed.contains(&session)
     }
@@ -424,6 +424,7 @@ impl Checks {
         now_ms: u64,
     ) -> CheckResult {
         self.counts.expired += 1;
+        self.close_proposed.insert(session);
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
         // Prefer the timeout that the client was granted. The one in the log may include a grace period, which expiry

@@ -555,7 +555,8 @@ impl Net {
         }
     }
 
-    fn drop_election_messages(&mut self, host: Host) {
+    /// Forgets the unsent and the last sent election messages of `host`, as its port does when it serves or stops.
+    pub(crate) fn drop_election_messages(&mut self, host: Host) {
         if let Host::Server(sid) = host {
             self.election_outbox.retain(|(from, _), _| *from != sid);
             self.election_last_sent.retain(|(from, _), _| *from != sid);

@@ -450,6 +450,9 @@ impl Process {
                 let status = self.peer.status();
                 if phase == Phase::Broadcast {
                     cx.checks.serving.insert(sid, status.epoch);
+                    if !cx.params.like_apache.contains(&sid) {
+                        cx.net.drop_election_messages(Host::Server(sid));
+                    }
                     let (is_voter, checks) = (state != ServerState::Observing, &mut cx.checks);
                     checks
                         .keeper

@@ -252,10 +252,19 @@ fn writes_that_wait_for_the_disk_get_backpressure_and_no_reset_however_little_me
     assert_eq!((&c.commands[..], &c.resets[..]), (&[][..], &[][..]));
     (2..=3).for_each(|sid| c.heal_disk(sid));
     c.run(0);
+    let admitted = c.commands.drain(..).map(|(conn, _)| conn);
     assert_eq!(
-        c.commands,
-        [(herd[0], SocketCommand::Admit)],
-        "the others would exceed the limit"
+        admitted.collect::<Vec<_>>(),
+        herd[..4],
+        "their first pieces fill the budget"
+    );
+    for conn in &herd[..4] {
+        report(&mut c, *conn, uploading(VALUE_BYTES as u64, 33_000));
+    }
+    assert!(
+        c.commands.len() < 4 && c.resets.is_empty(),
+        "{:?}",
+        c.commands
     );
 }
 
@@ -302,6 +311,34 @@ fn no_read_waits_for_slow_clients_and_the_limit_resets_the_oldest_backlog() {
 }
 
 #[test]
+fn client_that_keeps_up_with_a_long_stream_is_not_reset_before_stalled_ones() {
+    let (mut c, _) = ensemble();
+    let streaming = slow(&mut c, [copies(9)]);
+    for _ in 0..20 {
+        c.run(100);
+        report(&mut c, streaming, unsent(100_000, 100_000));
+        c.send_all(1, streaming, [copies(8)]);
+        c.run(0);
+    }
+    let stalled = [(); 4].map(|()| slow(&mut c, [copies(5)]));
+    c.run(300);
+    report(&mut c, streaming, unsent(100_000, 100_000));
+    c.send_all(1, streaming, [copies(10)]);
+    c.run(0);
+    assert_eq!(c.resets, stalled[..1]);
+}
+
+#[test]
+fn deep_pipelines_together_get_backpressure_below_the_limit() {
+    let (mut c, _) = ensemble();
+    let conns = [(); 2].map(|()| slow(&mut c, (1..=2300).map(get)));
+    for conn in conns {
+        report(&mut c, conn, SocketEvent::Received(600));
+    }
+    assert_eq!((&c.commands[..], &c.resets[..]), (&[][..], &[][..]));
+}
+
+#[test]
 fn value_counts_once_and_only_after_the_tree_has_replaced_it() {
     for (versions, has_resets) in [(1, false), (2, true)] {
         let (mut c, writer) = ensemble();
@@ -319,18 +356,22 @@ fn value_counts_once_and_only_after_the_tree_has_replaced_it() {
 }
 
 #[test]
-fn upload_is_charged_as_it_arrives_and_its_reservation_ends_at_the_next_check() {
+fn upload_is_charged_as_it_arrives_and_reserves_little_unless_it_progresses() {
     let (mut c, healthy) = ensemble();
     let stalled = [(); 4].map(|()| c.connect(1, None).0);
     for conn in stalled {
         report(&mut c, conn, uploading(BUDGET, 10));
-        c.run(50);
     }
     report(&mut c, healthy, uploading(50_000, 0));
     assert_eq!(
         (commands(&mut c, healthy), &c.resets[..]),
         (vec![SocketCommand::Admit], &[][..])
     );
+    for conn in stalled {
+        report(&mut c, conn, uploading(BUDGET, 40_000));
+        c.run(150);
+        assert_eq!(commands(&mut c, conn), [SocketCommand::Admit; 2]);
+    }
     for conn in stalled {
         report(&mut c, conn, uploading(BUDGET, BUDGET - 1));
     }

@@ -55,7 +55,7 @@ impl<F: Fs> Storage<F> {
         self.poison_on_io_error(result)
     }
 
-    fn write_epoch(&mut self, name: &str, epoch: Epoch) -> Result<(), StorageError> {
+    pub(super) fn write_epoch(&mut self, name: &str, epoch: Epoch) -> Result<(), StorageError> {
         self.check_not_poisoned()?;
         let result = epochs::write(&self.fs, &self.dirs.snap, name, epoch, &mut self.round);
         self.poison_on_io_error(result)?;

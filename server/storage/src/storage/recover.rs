@@ -117,6 +117,7 @@ impl<F: Fs> Storage<F> {
         let trusted = !empty || self.has_initialize_file;
         self.purge_after_scan(&scan)?;
         self.round = repair::repair(&self.fs, &self.dirs, &scan)?;
+        self.restore_current_epoch(&mut evidence, current_epoch)?;
         // Defer the fsyncs only if recovery writes nothing else, because such a write must follow them. A sole voter
         // never defers them: it may serve the recovered data before its first disk operation.
         if evidence.is_settled(scan.last)
@@ -173,6 +174,21 @@ impl<F: Fs> Storage<F> {
         let found = epochs::load(fs, dir, last)?;
         evidence.check_epochs(dir, found)?;
         evidence.damage.take().map_or(Ok(found), Err)
+    }
+
+    /// Rewrites a lost or outdated `currentEpoch` from the mark. The log vouches for the epoch `current` only until it is truncated.
+    fn restore_current_epoch(
+        &mut self,
+        evidence: &mut Evidence,
+        current: Option<Epoch>,
+    ) -> Result<(), StorageError> {
+        let ([_, stored], marked) = (&mut evidence.epoch_files, evidence.mark.current);
+        if stored.unwrap_or_default() < marked && Some(marked) <= current {
+            self.sync_deferred()?;
+            self.write_epoch(epochs::CURRENT, marked)?;
+            *stored = Some(marked);
+        }
+        Ok(())
     }
 
     /// Makes the mark and the timeline describe the recovered history, which is durable up to `last`.

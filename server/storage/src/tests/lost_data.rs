@@ -113,6 +113,33 @@ fn log_shorter_than_last_recorded_is_accepted_if_apache_has_since_stored_a_newer
 }
 
 #[test]
+fn lost_current_epoch_does_not_fall_when_the_log_of_that_epoch_is_truncated() {
+    let (fs, mut storage) = nine();
+    let mut timeline = Timeline {
+        epoch: Epoch(2),
+        ..Timeline::default()
+    };
+    timeline.push_term(Term {
+        id: 1,
+        epoch: Epoch(2),
+        base: z(1, 9),
+    });
+    storage.write_accepted_epoch(Epoch(2)).unwrap();
+    storage.write_timeline(&timeline).unwrap();
+    storage.write_current_epoch(Epoch(2)).unwrap();
+    log(&mut storage, &[z(2, 1)]);
+    drop(storage);
+    fs.delete("/data/version-2/currentEpoch");
+    let (mut storage, ..) = start(&fs, config()).unwrap();
+    storage.truncate_log(z(1, 9), false).unwrap();
+    let recovered = storage.recover(&mut History::default()).unwrap();
+    assert_eq!(
+        (recovered.last_zxid, recovered.current_epoch),
+        (z(1, 9), Some(Epoch(2)))
+    );
+}
+
+#[test]
 fn truncation_refuses_to_drop_committed_txns_and_archives_the_last_64_removed_log_tails() {
     let (fs, mut storage) = nine();
     let refused = storage.truncate_log(z(1, 4), true).unwrap();

@@ -26,8 +26,10 @@ pub(super) fn memory_of(frame: &ClientFrame) -> u64 {
 /// A question of the shell that waits for `SocketCommand::Admit`.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Ask {
-    /// The memory to reserve: the missing bytes of an upload, or all that a complete frame needs.
+    /// The missing bytes of an upload, or all the memory that a complete frame needs.
     pub(super) bytes: u64,
+    /// The part of `bytes` that the admission reserves.
+    pub(super) reserves: u64,
     /// `None` until the ask has been examined.
     pub(super) wait: Option<Wait>,
     pub(super) was_throttled: bool,
@@ -43,8 +45,9 @@ pub(super) struct Incoming {
     pub(super) received: u64,
     pub(super) is_complete: bool,
     pub(super) ask: Option<Ask>,
-    /// The bytes of the last admission. For an upload, they are released at the next periodic check.
+    /// The bytes that the last admission has reserved, and its time. An upload keeps them only briefly.
     pub(super) reserved: u64,
+    pub(super) admitted_at: Mono,
     /// The part of `largeRequestMaxBytes`.
     pub(super) large_bytes: u64,
 }
@@ -63,8 +66,10 @@ pub(super) struct Account {
     pub(super) withheld_bytes: u64,
     /// This connection's share of the values that the tree no longer has, as of the last check.
     pub(super) replaced_bytes: u64,
-    /// The last time at which the client had no backlog and no upload.
+    /// The last time at which the connection had no charge, or its client had read all that it was behind by before.
     pub(super) caught_up_at: Mono,
+    /// The part of the send queue at `caught_up_at` that is still unsent.
+    pub(super) owed_bytes: u64,
     /// The last time at which the shell has reported that the socket accepts bytes.
     pub(super) read_at: Mono,
     pub(super) are_writes_paused: bool,
@@ -111,6 +116,7 @@ impl Account {
         let mut usage = Usage {
             request_bytes: self.sums.0,
             large_bytes: self.sums.1,
+            deferred_bytes: deferred.bytes(),
             ..Usage::default()
         };
         if self.is_behind() {
@@ -154,6 +160,8 @@ pub(super) struct Usage {
     pub(super) request_bytes: u64,
     /// The bytes that count against `largeRequestMaxBytes`.
     pub(super) large_bytes: u64,
+    /// The memory of the requests that wait for the fair scheduler, whether they are parked or not.
+    pub(super) deferred_bytes: u64,
     /// The memory that waits for a client: uploads, parked requests, unsent frames, and the replaced values in them.
     pub(super) charge: u64,
 }
@@ -165,6 +173,7 @@ impl Usage {
         self.parked = self.parked + new.parked - old.parked;
         self.request_bytes = self.request_bytes + new.request_bytes - old.request_bytes;
         self.large_bytes = self.large_bytes + new.large_bytes - old.large_bytes;
+        self.deferred_bytes = self.deferred_bytes + new.deferred_bytes - old.deferred_bytes;
         self.charge = self.charge + new.charge - old.charge;
     }
 }

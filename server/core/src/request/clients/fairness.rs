@@ -171,41 +171,34 @@ impl Conn {
     /// Whether the connection may execute a deferred request of the class `lane`. An expensive read must wait until all
     /// earlier requests are answered: if it were queued behind a write, it would bypass the scheduler and run as soon
     /// as that write is applied.
-    fn is_ready_for(
-        &self,
-        lane: Lane,
-        frame: &ClientFrame,
-        db: &Database,
-        settings: &AuthSettings,
-        flow: &Flow,
-    ) -> bool {
+    fn is_ready_for(&self, lane: Lane, is_parked: bool) -> bool {
         self.suspended_until.is_none()
             && self.behind_read.is_none()
-            && self.has_room_for_request(lane, frame, db, settings, flow)
+            && self.has_room_for_request(lane, is_parked)
             && !self.lease.as_ref().is_some_and(Lease::is_withholding)
             && (!matches!(lane, Lane::ExpensiveRead | Lane::ValueRead) || self.queue.is_empty())
     }
 
-    /// Whether the connection's own limits allow `frame`, a request of the class `lane`.
-    fn has_room_for_request(
+    /// Whether the connection's own limits allow another request of the class `lane`.
+    fn has_room_for_request(&self, lane: Lane, is_parked: bool) -> bool {
+        (self.queue.len() as u64) < flow::IN_PROGRESS_MAX
+            && match lane {
+                Lane::CheapWrite | Lane::ExpensiveWrite => !self.deferred.is_paused,
+                Lane::CheapRead | Lane::ExpensiveRead | Lane::ValueRead => !is_parked,
+            }
+    }
+
+    /// Whether `frame` must wait for the send window, if it is a read.
+    fn parks(
         &self,
-        lane: Lane,
         frame: &ClientFrame,
         db: &Database,
         settings: &AuthSettings,
         flow: &Flow,
     ) -> bool {
-        let has_large_reply = || {
-            matches!(frame, ClientFrame::Request { request, .. }
+        self.account.is_window_full(flow.limits.window_bytes)
+            && matches!(frame, ClientFrame::Request { request, .. }
                 if self.estimator(db, settings).reply_bytes(request) >= memory_of(frame))
-        };
-        (self.queue.len() as u64) < flow::IN_PROGRESS_MAX
-            && match lane {
-                Lane::CheapWrite | Lane::ExpensiveWrite => !self.deferred.is_paused,
-                Lane::CheapRead | Lane::ExpensiveRead | Lane::ValueRead => {
-                    !(self.account.is_window_full(flow.limits.window_bytes) && has_large_reply())
-                }
-            }
     }
 }
 
@@ -219,10 +212,9 @@ impl Clients {
     ) -> Option<ClientFrame> {
         let conn = self.conns.get_mut(&id)?;
         if conn.deferred.frames().is_empty() && conn.behind_read.is_none() {
-            let has_room =
-                |lane| conn.has_room_for_request(lane, &frame, db, &self.settings, &self.flow);
+            let is_parked = conn.parks(&frame, db, &self.settings, &self.flow);
             match conn.classify(db, &self.settings, &frame) {
-                (lane, _) if !has_room(lane) => {}
+                (lane, _) if !conn.has_room_for_request(lane, is_parked) => {}
                 (Lane::CheapRead, _) => return Some(frame),
                 // Room that has just become free belongs to the writes that wait for it.
                 (Lane::CheapWrite, cost)
@@ -236,9 +228,9 @@ impl Clients {
         }
         conn.deferred.push(frame);
         self.pending_requests += 1;
-        match conn.deferred.frames().len() {
-            1 => self.schedule(db, id),
-            _ => self.flow.update(id, conn, self.now),
+        self.flow.update(id, conn, self.now);
+        if conn.deferred.frames().len() == 1 {
+            self.schedule(db, id);
         }
         None
     }
@@ -252,7 +244,7 @@ impl Clients {
         if conn.deferred.lane.is_none()
             && let Some(frame) = conn.deferred.frames().front()
             && let (lane, cost) = conn.classify(db, &self.settings, frame)
-            && conn.is_ready_for(lane, frame, db, &self.settings, &self.flow)
+            && conn.is_ready_for(lane, conn.parks(frame, db, &self.settings, &self.flow))
         {
             let deferred = &mut conn.deferred;
             deferred.finish = self.scheduler.virtual_time.max(deferred.finish) + cost;
@@ -302,18 +294,21 @@ impl Clients {
                 self.pending_requests -= 1;
             }
             let Some(frame) = conn.deferred.frames().front() else {
+                self.flow.update(id, conn, self.now);
                 continue;
             };
             // Estimate the cost again: the tree may have changed since the request was scheduled.
             let (now_in, cost) = conn.classify(db, &self.settings, frame);
             if lane != Some(now_in)
-                || !conn.is_ready_for(now_in, frame, db, &self.settings, &self.flow)
+                || !conn.is_ready_for(now_in, conn.parks(frame, db, &self.settings, &self.flow))
             {
                 self.schedule(db, id);
                 continue;
             }
             self.pending_requests -= 1;
-            return conn.deferred.pop().map(|frame| (id, frame, cost));
+            let frame = conn.deferred.pop()?;
+            self.flow.update(id, conn, self.now);
+            return Some((id, frame, cost));
         }
     }
 

@@ -33,6 +33,9 @@ pub(super) const IN_PROGRESS_MAX: u64 = 256;
 /// Interval of the check of all connections that wait, for the server or for their clients.
 const CHECK_MS: u64 = 50;
 
+/// The time for which an upload keeps its reservation without progress.
+const RESERVATION_MS: u64 = 100;
+
 /// The limit for all charges, as a multiple of the largest reply.
 const CHARGES_FACTOR: u64 = 3;
 
@@ -196,6 +199,13 @@ impl Clients {
         account.unsent = unsent;
         if read > 0 {
             account.read_at = self.now;
+            account.owed_bytes = account
+                .owed_bytes
+                .saturating_sub(read)
+                .min(account.unsent.bytes);
+            if account.owed_bytes == 0 {
+                (account.caught_up_at, account.owed_bytes) = (self.now, account.unsent.bytes);
+            }
         }
         self.flow.update(id, conn, self.now);
         self.pause_writes_without_lease(db, id, out);
@@ -216,7 +226,9 @@ impl Clients {
                 continue;
             };
             let account = &mut conn.account;
-            if let Some(upload) = account.incoming.as_mut().filter(|frame| !frame.is_complete) {
+            if let Some(upload) = account.incoming.as_mut().filter(|frame| !frame.is_complete)
+                && upload.admitted_at.plus(RESERVATION_MS) <= self.now
+            {
                 upload.reserved = 0;
             }
             let is_behind = account.is_behind();

@@ -233,9 +233,9 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         self.read_socket(READ_CHUNK).await
     }
 
-    /// Reads until `len` bytes from the socket are buffered. Must be called right after an admission, or for a short `len`.
+    /// Reads until `len` bytes from the socket are buffered, and reports the progress to the core.
     async fn read_until(&mut self, len: usize) -> Result<(), CloseReason> {
-        let mut is_admitted = true;
+        let mut is_admitted = false;
         while self.unread().len() < len {
             self.grow(len);
             match is_admitted

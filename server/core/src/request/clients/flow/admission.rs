@@ -1,8 +1,7 @@
 //! Decides when a frame that the shell has asked about may be read or passed on. Until then, its socket is not read.
 //!
-//! An admitted upload reserves its missing bytes until the next periodic check. Without that, all uploads that wait
-//! for a slow disk would start together, and reach the limit for charges. A slow upload loses its reservation, and
-//! asks again when it has made progress.
+//! An upload that has delivered its first piece reserves the rest, for as long as further pieces follow quickly.
+//! Without that, all uploads that wait for a slow disk would start together, and reach the limit for charges.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +10,7 @@ use crate::io::{ConnId, Output, Outputs};
 use crate::request::clients::Clients;
 use crate::request::clients::account::{Account, Ask, Incoming};
 use crate::request::clients::conn::{Conn, KeeperUse};
-use crate::socket::{CREDIT_BYTES, ENTRY_BYTES, SocketCommand};
+use crate::socket::{CREDIT_BYTES, ENTRY_BYTES, PROGRESS_BYTES, SocketCommand};
 use crate::status::{FlowEvent, Wait};
 
 /// The most requests that one admission lets the shell pass on.
@@ -42,8 +41,10 @@ impl Flow {
         let is_throttled = |max| frame.is_complete && total.in_progress >= max;
         let backlog =
             deferred.bytes() + u64::from(account.is_behind()) * account.unsent.reply_bytes;
-        // A deep pipeline gets backpressure instead of a reset, but late, because kazoo reads nothing while it sends.
-        if backlog > self.charges_max / 4 * 3 {
+        // Deep pipelines get backpressure instead of resets, but late, because kazoo reads nothing while it sends. This is the
+        // dynamic threshold of a shared buffer: one pipeline gets 3/4 of the limit for charges, and many together 7/8.
+        let unused = (self.charges_max / 8 * 7).saturating_sub(total.deferred_bytes);
+        if backlog > unused.saturating_mul(6) {
             Some(Wait::Backlog)
         } else if bytes > covered + CREDIT_BYTES
             && total.request_bytes - frame.reserved >= self.requests_max
@@ -61,7 +62,7 @@ impl Flow {
     }
 
     /// Records that the shell asks for `bytes`. [`Clients::settle_flow`] answers.
-    fn ask<'a>(&mut self, account: &'a mut Account, bytes: u64) -> &'a mut Incoming {
+    fn ask<'a>(&mut self, account: &'a mut Account, bytes: u64, reserves: u64) -> &'a mut Incoming {
         self.next_ticket += 1;
         let frame = account.incoming.get_or_insert(Incoming {
             ticket: self.next_ticket,
@@ -70,6 +71,7 @@ impl Flow {
         assert!(frame.ask.is_none(), "a socket asks before its admission");
         frame.ask = Some(Ask {
             bytes,
+            reserves,
             ..Ask::default()
         });
         frame
@@ -89,9 +91,12 @@ impl Clients {
         };
         let others_large_bytes =
             self.flow.total.large_bytes - conn.account.incoming.map_or(0, |f| f.large_bytes);
-        let frame = self
-            .flow
-            .ask(&mut conn.account, len.saturating_sub(received));
+        let missing = len.saturating_sub(received);
+        let reserves = match conn.account.incoming {
+            Some(_) => missing,
+            None => missing.min(PROGRESS_BYTES as u64),
+        };
+        let frame = self.flow.ask(&mut conn.account, missing, reserves);
         (frame.len, frame.received) = (len, received);
         // ClickHouse would lose its session with the connection.
         if let Some((threshold, max)) = self.flow.limits.large
@@ -110,7 +115,7 @@ impl Clients {
 
     pub(super) fn ask_for_frame(&mut self, id: ConnId, bytes: u64) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            self.flow.ask(&mut conn.account, bytes).is_complete = true;
+            self.flow.ask(&mut conn.account, bytes, bytes).is_complete = true;
             self.flow.update(id, conn, self.now);
         }
     }
@@ -136,7 +141,7 @@ impl Clients {
         let tell = |command| Output::ClientSocket { conn: id, command };
         match wait {
             None => {
-                frame.reserved = ask.bytes;
+                (frame.reserved, frame.admitted_at) = (ask.reserves, self.now);
                 out.push(tell(SocketCommand::Admit));
             }
             Some(Wait::Throttle) if std::mem::replace(&mut ask.was_throttled, true) => {}
