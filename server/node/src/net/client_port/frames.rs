@@ -7,7 +7,7 @@ use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
 use quorate_observability::metrics::Limit;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
@@ -230,7 +230,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         if self.announced > 0 {
             return Box::pin(self.read_until(4 + self.announced)).await;
         }
-        self.read_socket(READ_CHUNK).await
+        self.read_socket().await
     }
 
     /// Reads until `len` bytes from the socket are buffered, and reports the progress to the core.
@@ -238,17 +238,13 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         let mut is_admitted = false;
         while self.unread().len() < len {
             self.grow(len);
-            match is_admitted
-                .then(|| self.read_socket(0).now_or_never())
-                .flatten()
-            {
-                Some(read) => read?,
-                None => {
-                    is_admitted = self.report_progress().await?;
-                    if !is_admitted {
-                        self.read_socket(0).await?;
-                    }
-                }
+            if is_admitted && let Some(read) = self.read_at_most(usize::MAX).now_or_never() {
+                read?;
+                continue;
+            }
+            is_admitted = self.report_progress().await?;
+            if !is_admitted {
+                self.read_at_most(PROGRESS_BYTES).await?;
             }
         }
         Ok(())
@@ -259,19 +255,29 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     fn grow(&mut self, len: usize) {
         let buf = self.blocks.as_deref_mut().unwrap_or(&mut self.buf);
         if buf.len() == buf.capacity() {
-            let mut larger = BytesMut::with_capacity(len.min(GROWTH * buf.len().max(READ_CHUNK)));
+            let mut larger =
+                BytesMut::with_capacity(len.min(GROWTH * buf.len().max(PROGRESS_BYTES)));
             larger.extend_from_slice(buf);
             *buf = larger;
         }
     }
 
-    /// Reads from the socket once, with room for at least `wanted` bytes if a frame is incomplete.
-    async fn read_socket(&mut self, wanted: usize) -> Result<(), CloseReason> {
+    /// Reads from the socket once, with room for at least `READ_CHUNK` bytes.
+    async fn read_socket(&mut self) -> Result<(), CloseReason> {
+        let buf = self.blocks.as_deref_mut().unwrap_or(&mut self.buf);
+        if !buf.is_empty() {
+            buf.reserve(READ_CHUNK);
+        }
+        self.read_at_most(usize::MAX).await
+    }
+
+    /// Reads up to `len_max` bytes from the socket into the spare capacity of the buffer.
+    async fn read_at_most(&mut self, len_max: usize) -> Result<(), CloseReason> {
         let read = poll_fn(|cx| {
             let buf = self.blocks.as_deref_mut().unwrap_or(&mut self.buf);
             if !buf.is_empty() {
-                buf.reserve(wanted);
-                return pin!(self.reader.read_buf(buf)).poll(cx);
+                let mut spare = buf.limit(len_max);
+                return pin!(self.reader.read_buf(&mut spare)).poll(cx);
             }
             // Read to the stack, so that an idle connection has no buffer, and a short request needs only a short one.
             let mut space = [MaybeUninit::uninit(); READ_CHUNK];
@@ -321,7 +327,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     /// are buffered.
     pub(super) async fn disconnected(&mut self) -> CloseReason {
         while self.unread().len() < AHEAD_MAX {
-            if let Err(why) = self.read_socket(READ_CHUNK).await {
+            if let Err(why) = self.read_socket().await {
                 return why;
             }
         }

@@ -9,7 +9,7 @@ use zk_core::socket::CREDIT_BYTES;
 use zk_wire::DecodeError;
 use zk_wire::client::variant::BlockHeader;
 
-use super::{FrameReader, READ_CHUNK};
+use super::FrameReader;
 use crate::net::client_port::close_reason::CloseReason;
 
 impl<R: AsyncRead + Unpin> FrameReader<'_, R> {
@@ -52,7 +52,7 @@ impl<R: AsyncRead + Unpin> FrameReader<'_, R> {
             // `read_block` applies the limit, with a message that names the setting.
             match BlockHeader::peek(self.unread(), i32::MAX as usize).map_err(corrupt)? {
                 Some(header) => return Ok(header),
-                None => self.read_socket(READ_CHUNK).await?,
+                None => self.read_socket().await?,
             }
         }
     }
