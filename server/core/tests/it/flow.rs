@@ -331,7 +331,7 @@ fn client_that_keeps_up_with_a_long_stream_is_not_reset_before_stalled_ones() {
 #[test]
 fn deep_pipelines_together_get_backpressure_below_the_limit() {
     let (mut c, _) = ensemble();
-    let conns = [(); 2].map(|()| slow(&mut c, (1..=2300).map(get)));
+    let conns = [(); 2].map(|()| slow(&mut c, (1..=2400).map(get)));
     for conn in conns {
         report(&mut c, conn, SocketEvent::Received(600));
     }
