@@ -117,7 +117,7 @@ impl<F: Fs> Storage<F> {
         let trusted = !empty || self.has_initialize_file;
         self.purge_after_scan(&scan)?;
         self.round = repair::repair(&self.fs, &self.dirs, &scan)?;
-        self.restore_current_epoch(&mut evidence, current_epoch)?;
+        self.restore_epochs(&mut evidence, [accepted_epoch, current_epoch])?;
         // Defer the fsyncs only if recovery writes nothing else, because such a write must follow them. A sole voter
         // never defers them: it may serve the recovered data before its first disk operation.
         if evidence.is_settled(scan.last)
@@ -176,17 +176,21 @@ impl<F: Fs> Storage<F> {
         evidence.damage.take().map_or(Ok(found), Err)
     }
 
-    /// Rewrites a lost or outdated `currentEpoch` from the mark. The log vouches for the epoch `current` only until it is truncated.
-    fn restore_current_epoch(
+    /// Rewrites lost or outdated epoch files from the mark. The log vouches for the `found` epochs only until it is
+    /// truncated. `acceptedEpoch` comes first, because `currentEpoch` without it counts as damage.
+    fn restore_epochs(
         &mut self,
         evidence: &mut Evidence,
-        current: Option<Epoch>,
+        found: [Option<Epoch>; 2],
     ) -> Result<(), StorageError> {
-        let ([_, stored], marked) = (&mut evidence.epoch_files, evidence.mark.current);
-        if stored.unwrap_or_default() < marked && Some(marked) <= current {
-            self.sync_deferred()?;
-            self.write_epoch(epochs::CURRENT, marked)?;
-            *stored = Some(marked);
+        let marked = [evidence.mark.accepted, evidence.mark.current];
+        for (i, name) in [epochs::ACCEPTED, epochs::CURRENT].into_iter().enumerate() {
+            let stored = &mut evidence.epoch_files[i];
+            if stored.unwrap_or_default() < marked[i] && Some(marked[i]) <= found[i] {
+                self.sync_deferred()?;
+                self.write_epoch(name, marked[i])?;
+                *stored = Some(marked[i]);
+            }
         }
         Ok(())
     }

@@ -25,6 +25,24 @@ fn deleted_log_that_failed_recovery_once_fails_it_again_after_a_power_loss() {
 }
 
 #[test]
+fn epoch_files_that_are_both_lost_are_both_rewritten() {
+    let fs = MemFs::default();
+    let (mut storage, ..) = start(&fs, config()).unwrap();
+    storage.write_accepted_epoch(Epoch(1)).unwrap();
+    let timeline = Timeline::restored(Zxid::ZERO, Epoch(1));
+    storage.write_timeline(&timeline).unwrap();
+    storage.write_current_epoch(Epoch(1)).unwrap();
+    log(&mut storage, &[z(1, 1)]);
+    drop(storage);
+    fs.delete("/data/version-2/acceptedEpoch");
+    fs.delete("/data/version-2/currentEpoch");
+    start(&fs, config()).unwrap();
+    let (_, found, _) = start(&fs, config()).unwrap();
+    let epochs = [found.accepted_epoch, found.current_epoch];
+    assert_eq!(epochs, [Some(Epoch(1)); 2]);
+}
+
+#[test]
 fn snapshot_lost_in_an_interrupted_installation_fails_recovery_until_a_new_one_is_installed() {
     let fs = MemFs::default();
     start(&fs, config()).unwrap();
