@@ -409,6 +409,8 @@ impl Local {
             && database.last_applied() == self.log.last()
             && !self.integrity.wants_snapshot();
         self.adopt_database(database, now, out);
+        // The new timeline must not keep the terms of commits that the leader's history lacks.
+        self.custody.forget_commits_after(end);
         match is_on_disk {
             true => self.continue_history(self.timeline_under(offer), out),
             false => self.persist_database(self.timeline_under(offer), keep, out),

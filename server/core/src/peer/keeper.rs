@@ -16,8 +16,6 @@ impl Peer {
         let state = match &self.role {
             _ if !local.serving => None,
             Role::Learner(learner) if !learner.leader_supports_keeper => {
-                // This leader reports no changes, so earlier knowledge would become stale.
-                support.replace(Vec::new());
                 Some(KeeperWrites::Unsupported(learner.leader))
             }
             Role::Learner(_) | Role::Leading(_) => {

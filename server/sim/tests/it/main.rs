@@ -116,6 +116,32 @@ fn deferred_write_is_not_overtaken_by_the_close_of_its_local_session() {
     assert!(report.violation.is_none(), "{report:?}");
 }
 
+/// Checks a seed as `zk-sim run` does by default.
+fn check_default_run(seed: u64) {
+    let report = run_seed(&RunConfig {
+        servers: None,
+        reconfigs: None,
+        drills: None,
+        keeper: None,
+        operation: None,
+        steps: 15_000,
+        ..config(seed, 3)
+    });
+    assert!(report.violation.is_none(), "{report:?}");
+}
+
+/// Regression seed: a server adopts the history of a leader without Keeper's extensions, never serves under it, and then leads.
+#[test]
+fn keeper_support_is_forgotten_with_the_history_of_a_leader_that_does_not_track_it() {
+    check_default_run(5378);
+}
+
+/// Regression seed: a damaged server follows an Apache leader whose history is empty, and restarts.
+#[test]
+fn timeline_drops_the_terms_of_commits_that_a_snapshot_replaces() {
+    check_default_run(6491);
+}
+
 /// Regression seed: under an Apache leader with slow disks, the write that renews session leases takes longer than a lease lasts.
 #[test]
 fn slow_lease_renewal_under_an_apache_leader_does_not_disconnect_a_client_without_ephemerals() {

@@ -41,6 +41,10 @@ impl Learner {
             return Err(RoleOver(why.into()));
         }
         incoming.new_leader = true;
+        if !self.leader_supports_keeper {
+            // This leader's history says nothing about the voters' support, so earlier knowledge may be stale.
+            local.keeper_support.replace(Vec::new());
+        }
         let from_snapshot = incoming.snapshot.is_some();
         let offer = Offer {
             leader: self.leader,
