@@ -78,9 +78,11 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let mut ensemble = Ensemble::configured(&[Kind::Quorate, Kind::Quorate, third], &settings)?;
     cgroup::open_many()?;
     for (n, group) in (1..).zip(&groups) {
+        // The first two servers found the ensemble without the third, so that the leader is a Quorate server.
         if n == 3 {
-            // Wait for a leader before the third server starts, so that the leader is a Quorate server.
             ensemble.leader()?;
+        } else {
+            std::fs::write(ensemble.server(n)?.data_directory().join("initialize"), "")?;
         }
         let server = ensemble.server(n)?;
         server.give_java_options(vec!["-Xmx2g".to_owned()]);
