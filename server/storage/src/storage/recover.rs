@@ -176,20 +176,23 @@ impl<F: Fs> Storage<F> {
         evidence.damage.take().map_or(Ok(found), Err)
     }
 
-    /// Rewrites lost or outdated epoch files from the mark. The log vouches for the `found` epochs only until it is
+    /// Rewrites lost or outdated epoch files from the mark. The log vouches for the loaded epochs only until it is
     /// truncated. `acceptedEpoch` comes first, because `currentEpoch` without it counts as damage.
     fn restore_epochs(
         &mut self,
         evidence: &mut Evidence,
-        found: [Option<Epoch>; 2],
+        [accepted, current]: [Option<Epoch>; 2],
     ) -> Result<(), StorageError> {
-        let marked = [evidence.mark.accepted, evidence.mark.current];
-        for (i, name) in [epochs::ACCEPTED, epochs::CURRENT].into_iter().enumerate() {
-            let stored = &mut evidence.epoch_files[i];
-            if stored.unwrap_or_default() < marked[i] && Some(marked[i]) <= found[i] {
+        let [stored_accepted, stored_current] = &mut evidence.epoch_files;
+        let mark = evidence.mark;
+        for (name, stored, marked, found) in [
+            (epochs::ACCEPTED, stored_accepted, mark.accepted, accepted),
+            (epochs::CURRENT, stored_current, mark.current, current),
+        ] {
+            if stored.unwrap_or_default() < marked && Some(marked) <= found {
                 self.sync_deferred()?;
-                self.write_epoch(name, marked[i])?;
-                *stored = Some(marked[i]);
+                self.write_epoch(name, marked)?;
+                *stored = Some(marked);
             }
         }
         Ok(())
