@@ -35,11 +35,11 @@ use bytes::Bytes;
 use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
-use account::{Account, memory_of};
+use account::Account;
 use audit::Auditor;
 use backlog::{Backlog, BacklogTotals};
 use conn::{Conn, KeeperUse, PendingRequest};
-use deferred::Deferred;
+use deferred::{Deferred, memory_of};
 use fairness::Scheduler;
 pub(crate) use fairness::WINDOW_EXPENSIVE;
 use flow::Flow;

@@ -3,25 +3,12 @@
 use std::collections::VecDeque;
 
 use super::deferred::Deferred;
-use super::flow::IN_PROGRESS_MAX;
-use crate::io::ClientFrame;
-use crate::socket::{BEHIND_BYTES, Unsent, request_bytes};
+use crate::socket::{BEHIND_BYTES, Unsent};
 use crate::status::Wait;
 use crate::time::Mono;
 
-/// Returns the memory of a decoded request.
-pub(super) fn memory_of(frame: &ClientFrame) -> u64 {
-    match frame {
-        ClientFrame::Request { request, body, .. } => request_bytes(body.len(), Some(request.op())),
-        ClientFrame::Undecodable { body, .. } | ClientFrame::Oversized { reply: body, .. } => {
-            request_bytes(body.len(), None)
-        }
-        ClientFrame::WritesInMultiRead { .. }
-        | ClientFrame::Sasl { .. }
-        | ClientFrame::Unimplemented { .. }
-        | ClientFrame::Throttled { .. } => request_bytes(0, None),
-    }
-}
+/// Maximum number of requests in progress on one connection: enough to keep a client busy across a group commit.
+pub(super) const IN_PROGRESS_MAX: u64 = 256;
 
 /// A question of the shell that waits for `SocketCommand::Admit`.
 #[derive(Debug, Default, Clone, Copy)]

@@ -4,8 +4,22 @@ use std::collections::VecDeque;
 
 use zk_wire::client::OpCode;
 
-use super::account::memory_of;
 use crate::io::ClientFrame;
+use crate::socket::request_bytes;
+
+/// Returns the memory of a decoded request.
+pub(super) fn memory_of(frame: &ClientFrame) -> u64 {
+    match frame {
+        ClientFrame::Request { request, body, .. } => request_bytes(body.len(), Some(request.op())),
+        ClientFrame::Undecodable { body, .. } | ClientFrame::Oversized { reply: body, .. } => {
+            request_bytes(body.len(), None)
+        }
+        ClientFrame::WritesInMultiRead { .. }
+        | ClientFrame::Sasl { .. }
+        | ClientFrame::Unimplemented { .. }
+        | ClientFrame::Throttled { .. } => request_bytes(0, None),
+    }
+}
 
 /// A scheduler queue. Each class of request has its own, so that waiting for one resource does not block requests that
 /// need another.

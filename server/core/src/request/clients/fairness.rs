@@ -20,10 +20,10 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
-use super::account::memory_of;
+use super::account;
 use super::conn::Conn;
-use super::deferred::{Deferred, Lane, needs_transaction};
-use super::flow::{self, Flow};
+use super::deferred::{Deferred, Lane, memory_of, needs_transaction};
+use super::flow::Flow;
 use super::large_read::IN_PROGRESS_MAX;
 use super::lease::Lease;
 use super::submission::{Submission, SubmissionKind};
@@ -181,7 +181,7 @@ impl Conn {
 
     /// Whether the connection's own limits allow another request of the class `lane`.
     fn has_room_for_request(&self, lane: Lane, is_parked: bool) -> bool {
-        (self.queue.len() as u64) < flow::IN_PROGRESS_MAX
+        (self.queue.len() as u64) < account::IN_PROGRESS_MAX
             && match lane {
                 Lane::CheapWrite | Lane::ExpensiveWrite => !self.deferred.is_paused,
                 Lane::CheapRead | Lane::ExpensiveRead | Lane::ValueRead => !is_parked,

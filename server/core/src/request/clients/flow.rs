@@ -16,8 +16,9 @@ mod eviction;
 
 use std::collections::BTreeSet;
 
-use super::account::{Account, Ask, Usage, memory_of};
+use super::account::{Account, Ask, Usage};
 use super::conn::Conn;
+use super::deferred::memory_of;
 use super::{Clients, WINDOW_EXPENSIVE};
 use crate::config::{ClientLimits, FlowLimits};
 use crate::db::Database;
@@ -26,9 +27,6 @@ use crate::reply_frame::ReplyFrame;
 use crate::socket::{SocketEvent, Unsent};
 use crate::status::{FlowEvent, PeerEvent, Wait};
 use crate::time::Mono;
-
-/// Maximum number of requests in progress on one connection: enough to keep a client busy across a group commit.
-pub(super) const IN_PROGRESS_MAX: u64 = 256;
 
 /// Interval of the check of all connections that wait, for the server or for their clients.
 const CHECK_MS: u64 = 50;

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Flow, IN_PROGRESS_MAX, report};
+use super::{Flow, report};
 use crate::io::{ConnId, Output, Outputs};
 use crate::request::clients::Clients;
-use crate::request::clients::account::{Account, Ask, Incoming};
+use crate::request::clients::account::{Account, Ask, IN_PROGRESS_MAX, Incoming};
 use crate::request::clients::conn::{Conn, KeeperUse};
 use crate::socket::{CREDIT_BYTES, ENTRY_BYTES, PROGRESS_BYTES, SocketCommand};
 use crate::status::{FlowEvent, Wait};
