@@ -36,12 +36,12 @@ use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
 use account::Account;
+pub(crate) use account::WINDOW_EXPENSIVE;
 use audit::Auditor;
 use backlog::{Backlog, BacklogTotals};
 use conn::{Conn, KeeperUse, PendingRequest};
 use deferred::{Deferred, memory_of};
 use fairness::Scheduler;
-pub(crate) use fairness::WINDOW_EXPENSIVE;
 use flow::Flow;
 use lease::{FrameKind, Lease, Renewals};
 pub(crate) use submission::{ReleasedRequests, Submission, SubmissionKind};

@@ -10,6 +10,10 @@ use crate::time::Mono;
 /// Maximum number of requests in progress on one connection: enough to keep a client busy across a group commit.
 pub(super) const IN_PROGRESS_MAX: u64 = 256;
 
+/// An expensive write is submitted only while the total cost of the expensive writes in flight is below this limit.
+/// Also caps the cost that a single write counts for.
+pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
+
 /// A question of the shell that waits for `SocketCommand::Admit`.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Ask {

@@ -20,7 +20,7 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
-use super::account;
+use super::account::{self, WINDOW_EXPENSIVE};
 use super::conn::Conn;
 use super::deferred::{Deferred, Lane, memory_of, needs_transaction};
 use super::flow::Flow;
@@ -32,10 +32,6 @@ use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::request::auth;
 use crate::request::cost::{CHEAP_MAX, Estimator, identities_bytes, locked_cost_max};
-
-/// An expensive write is submitted only while the total cost of the expensive writes in flight is below this limit.
-/// Also caps the cost that a single write counts for.
-pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
 
 /// A cheap write is submitted only while the total cost of the writes in flight is below this limit. Expensive writes
 /// alone cannot reach it.
