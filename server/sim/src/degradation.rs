@@ -16,9 +16,10 @@ use crate::invariants::progress::{self, Progress};
 use crate::invariants::{CheckResult, Violation, ensure};
 use crate::queue::Us;
 use crate::server::disk::Crash;
+use crate::server::sockets::SLOW_NEIGHBOUR;
 use crate::workload::profile::Profile;
 use crate::workload::{Mode, Workload};
-use crate::world::{SLOW_NEIGHBOUR, World, slow_neighbour};
+use crate::world::{World, slow_neighbour};
 use conditions::{ClientPlan, Conditions, DOWN_MAX_US, Incident, limits_us};
 
 /// Minimum duration of the degradation: more than the read timeout of the longest session.

@@ -33,6 +33,7 @@ use crate::queue::{Queue, Us};
 use crate::routing::Routing;
 use crate::server::Server;
 use crate::server::disk::{Crash, Interrupt};
+use crate::server::sockets::SLOW_NEIGHBOUR;
 use crate::sim_bug::SimBug;
 use crate::trace::Trace;
 use crate::vote_move::VoteMove;
@@ -55,9 +56,6 @@ const READ_BACK_MAX_US: Us = 5_000_000;
 
 /// The ids of the clients that behave like ClickHouse, in runs with Keeper's extensions.
 const KEEPER_CLIENTS: [u8; 2] = [20, 21];
-
-/// The id of the client that sends long requests and gets long replies over a slow link, beside the other clients.
-pub(crate) const SLOW_NEIGHBOUR: u8 = 25;
 
 /// The complete state of one simulation run: servers, clients and active faults.
 pub(crate) struct World {

@@ -18,7 +18,9 @@ use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
 use crate::queue::Us;
 use crate::server::Server;
 use crate::server::client_socket::ClientSocket;
-use crate::world::SLOW_NEIGHBOUR;
+
+/// The id of the client that sends long requests and gets long replies over a slow link, beside the other clients.
+pub(crate) const SLOW_NEIGHBOUR: u8 = 25;
 
 /// The bandwidth of the slow neighbour's sockets, and that of all other clients' sockets.
 const SLOW_BYTES_PER_S: u64 = 200_000;
