@@ -248,7 +248,8 @@ impl Clients {
         self.flow.check_at
     }
 
-    /// Recomputes the sums of the flow control, unless that would make a debug build too slow to serve its clients.
+    /// Asserts that the running totals of flow control match the connections. Skips the check above `CHECKED_MAX`
+    /// connections and requests, where it would make a debug build too slow.
     pub(crate) fn check_invariants(&self) {
         if self.conns.len() as u64 + self.pending_requests > CHECKED_MAX {
             return;

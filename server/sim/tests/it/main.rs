@@ -78,17 +78,7 @@ fn five_server_runs_violate_no_invariant() {
 fn runs_with_backups_send_segments_of_the_log() {
     // Search many seeds: only about one in twenty has backups and a learner that falls far enough behind to need log segments.
     assert!((29..200).any(|seed| {
-        let report = run_seed(&RunConfig {
-            servers: None,
-            reconfigs: None,
-            drills: None,
-            keeper: None,
-            operation: None,
-            steps: 15_000,
-            ..config(seed, 3)
-        });
-        assert!(report.violation.is_none(), "seed {seed}: {report:?}");
-        let [.., segments] = report.counts.syncs;
+        let [.., segments] = check_default_run(seed).syncs;
         segments > 0
     }));
 }
@@ -116,8 +106,8 @@ fn deferred_write_is_not_overtaken_by_the_close_of_its_local_session() {
     assert!(report.violation.is_none(), "{report:?}");
 }
 
-/// Checks a seed as `zk-sim run` does by default.
-fn check_default_run(seed: u64) {
+/// Runs one seed with the command line's default options and returns its statistics. Panics on a violation.
+fn check_default_run(seed: u64) -> Counts {
     let report = run_seed(&RunConfig {
         servers: None,
         reconfigs: None,
@@ -127,7 +117,8 @@ fn check_default_run(seed: u64) {
         steps: 15_000,
         ..config(seed, 3)
     });
-    assert!(report.violation.is_none(), "{report:?}");
+    assert!(report.violation.is_none(), "seed {seed}: {report:?}");
+    report.counts
 }
 
 /// Regression seed: a server adopts the history of a leader without Keeper's extensions, never serves under it, and then leads.

@@ -176,8 +176,8 @@ impl<F: Fs> Storage<F> {
         evidence.damage.take().map_or(Ok(found), Err)
     }
 
-    /// Rewrites lost or outdated epoch files from the mark. The log vouches for the loaded epochs only until it is
-    /// truncated. `acceptedEpoch` comes first, because `currentEpoch` without it counts as damage.
+    /// Rewrites lost or outdated epoch files from `quorate.mark`. An epoch that is only derived from the log would
+    /// decrease if the log were truncated. `acceptedEpoch` comes first: `currentEpoch` without it counts as damage.
     fn restore_epochs(
         &mut self,
         evidence: &mut Evidence,

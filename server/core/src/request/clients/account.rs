@@ -19,7 +19,7 @@ pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
 pub(super) struct Ask {
     /// The missing bytes of an upload, or all the memory that a complete frame needs.
     pub(super) bytes: u64,
-    /// The part of `bytes` that the admission reserves.
+    /// The part of `bytes` that counts against the memory limit for requests once the socket may continue reading.
     pub(super) reserves: u64,
     /// `None` until the ask has been examined.
     pub(super) wait: Option<Wait>,
@@ -57,7 +57,7 @@ pub(super) struct Account {
     pub(super) withheld_bytes: u64,
     /// This connection's share of the values that the tree no longer has, as of the last check.
     pub(super) replaced_bytes: u64,
-    /// The last time at which the connection had no charge, or its client had read all that it was behind by before.
+    /// The last time at which no memory waited for this client, or at which it finished reading its earlier backlog.
     pub(super) caught_up_at: Mono,
     /// The part of the send queue at `caught_up_at` that is still unsent.
     pub(super) owed_bytes: u64,

@@ -212,7 +212,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         Ok(())
     }
 
-    /// Repeats the announcement of the incoming frame if it has grown enough. Returns whether it has.
+    /// Tells the core how much of a partly received request has arrived, once per `PROGRESS_BYTES`. Returns true if it did.
     async fn report_progress(&mut self) -> Result<bool, CloseReason> {
         let is_due = self.announced > 0 && self.buffered_len() >= self.reported + PROGRESS_BYTES;
         if is_due {
