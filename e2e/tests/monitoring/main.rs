@@ -8,6 +8,7 @@ mod dashboards;
 mod flux;
 mod rules;
 mod runbooks;
+mod tiles;
 
 use std::path::PathBuf;
 use std::process::Command;
