@@ -84,7 +84,7 @@ use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::{conda, debian};
 use serde_json::{Value, json};
 
-use self::catalog::LONG_CHECKS;
+use self::catalog::{CLUSTER_CHECKS, LONG_CHECKS};
 pub use self::parallel::run_on_clusters;
 pub use self::runner::run_checks;
 pub use self::selection::CheckSelection;
@@ -165,6 +165,10 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
         apache::release_jars(apache::OLD_VERSION)?;
         conda::MINIO.install()?;
         programs::locking(progress)?;
+    }
+    let short = choice.among(CLUSTER_CHECKS);
+    if short.iter().any(|c| c.name.starts_with("docs::production")) {
+        conda::MINIO.install()?;
     }
     programs::bring()?;
     Ok(())

@@ -7,10 +7,16 @@
 //! - `<!-- commands: cluster -->`: run on a cluster with the operator, in a namespace with the ensemble `orders`. Use
 //!   `cluster long` if the block takes more than a few seconds or changes the ensemble.
 //! - `until "TEXT"` after either form: the last command does not exit, and is stopped once it has printed TEXT.
+//! - `<!-- commands: production -->`: run by the check that follows the pages in `docs/production` from an empty cluster.
 //! - `<!-- commands: docker -->`: run in a checkout on a real Docker engine, by `./run docker-test`.
 //! - `<!-- commands: parsed -->`: the commands belong to this repository and have their own CI jobs. They are only
 //!   validated against the existing recipes, subcommands and options.
 //! - `<!-- commands: not run: WHY -->`: not tested, for the given reason.
+//!
+//! A `yaml` block needs no comment. It is tested if it has one of these:
+//!
+//! - `<!-- commands: cluster -->` or `cluster long`: applied to the ensemble `orders` as a merge patch.
+//! - `<!-- commands: merged into FILE -->`: merged into that values file by the check of `docs/production`.
 //!
 //! `console` blocks include their output. The server's tests run them, with one server for each page in `docs/`.
 
@@ -50,6 +56,8 @@ pub enum Treatment {
         /// The block is stopped once it prints this text.
         until: Option<String>,
     },
+    /// The block is YAML, which is merged into the Helm values file of this name.
+    MergedInto(String),
     /// The block is executed on a Docker engine.
     Docker,
     /// The commands are only validated against the existing recipes, subcommands and options.
@@ -67,6 +75,8 @@ pub enum RunEnvironment {
     Cluster,
     /// A cluster with the ensemble `orders`, for blocks that are slow or change the ensemble.
     ClusterLong,
+    /// A cluster on which the preceding steps of the pages in `docs/production` have been followed.
+    Production,
 }
 
 impl Block {
@@ -108,12 +118,33 @@ pub fn of_page(page: &Path, text: &str) -> Result<Vec<Block>> {
         whole_page,
         next: None,
         open: None,
+        is_patch: false,
         blocks: Vec::new(),
     };
     for (event, range) in Parser::new(text).into_offset_iter() {
         reader.read(&event, range.start)?;
     }
     Ok(reader.blocks)
+}
+
+/// Returns the contents of all `yaml` blocks of a Markdown page.
+pub fn yaml_blocks(text: &str) -> Vec<String> {
+    let (mut blocks, mut open) = (Vec::new(), None);
+    for event in Parser::new(text) {
+        if let Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info))) = &event {
+            open = (info.as_ref() == "yaml").then(String::new);
+        } else if let (Event::Text(words), Some(block)) = (&event, &mut open) {
+            block.push_str(words);
+        } else if let Event::End(TagEnd::CodeBlock) = event {
+            blocks.extend(open.take());
+        }
+    }
+    blocks
+}
+
+/// Returns a shell command that applies `yaml` to the ensemble `orders` as a merge patch.
+fn patch_command(yaml: &str) -> String {
+    format!("kubectl patch zke orders --type merge --patch-file /dev/stdin <<'END'\n{yaml}END\n")
 }
 
 /// The parser's state for one Markdown page.
@@ -126,6 +157,8 @@ struct Reader<'a> {
     next: Option<String>,
     /// The block that is being read.
     open: Option<Block>,
+    /// True if `open` is a `yaml` block that is applied to the ensemble.
+    is_patch: bool,
     blocks: Vec<Block>,
 }
 
@@ -144,6 +177,9 @@ impl Reader<'_> {
         } else if let (Event::Text(words), Some(block)) = (event, &mut self.open) {
             block.text.push_str(words);
         } else if let Event::End(TagEnd::CodeBlock) = event {
+            if let Some(block) = self.open.as_mut().filter(|_| self.is_patch) {
+                block.text = patch_command(&block.text);
+            }
             self.blocks.extend(self.open.take());
         } else if let Event::Start(Tag::Paragraph | Tag::Heading { .. }) = event {
             let (page, next) = (self.page.display(), &self.next);
@@ -152,11 +188,12 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Handles the start of a fenced code block. Only `sh` blocks are collected.
+    /// Handles the start of a fenced code block. Only `sh` blocks and annotated `yaml` blocks are collected.
     fn begin(&mut self, info: &str, start: usize) -> Result<()> {
         let line = self.text.get(..start).unwrap_or_default().lines().count() + 2;
         let at = format!("{}:{line}", self.page.display());
-        if !is_commands(self.page, info).with_context(|| at.clone())? {
+        let is_yaml = info == "yaml" && self.next.is_some();
+        if !is_yaml && !is_commands(self.page, info).with_context(|| at.clone())? {
             return Ok(());
         }
         let words = self.next.take().or_else(|| self.whole_page.clone());
@@ -165,11 +202,15 @@ impl Reader<'_> {
                 "{at}: nothing says how this block is tried; testkit/src/docs/blocks.rs has the words"
             )
         })?;
+        let treatment = treatment(&words).with_context(|| at.clone())?;
+        let is_merged = matches!(treatment, Treatment::MergedInto(_));
+        ensure!(is_yaml || !is_merged, "{at}: only yaml can be merged");
+        self.is_patch = is_yaml && !is_merged;
         self.open = Some(Block {
             page: self.page.to_owned(),
             line,
             text: String::new(),
-            treatment: treatment(&words).with_context(|| at)?,
+            treatment,
         });
         Ok(())
     }
@@ -200,6 +241,9 @@ fn treatment(words: &str) -> Result<Treatment> {
         ensure!(why.trim().len() > 10, "say why it is not run");
         return Ok(Treatment::NotRun(why.trim().to_owned()));
     }
+    if let Some(file) = words.strip_prefix("merged into ") {
+        return Ok(Treatment::MergedInto(file.to_owned()));
+    }
     let (place, until) = match words.split_once(" until ") {
         Some((place, until)) => (place, Some(until.trim_matches('"').to_owned())),
         None => (words, None),
@@ -208,9 +252,12 @@ fn treatment(words: &str) -> Result<Treatment> {
         "here" => RunEnvironment::Here,
         "cluster" => RunEnvironment::Cluster,
         "cluster long" => RunEnvironment::ClusterLong,
+        "production" => RunEnvironment::Production,
         "docker" if until.is_none() => return Ok(Treatment::Docker),
         "parsed" if until.is_none() => return Ok(Treatment::Parsed),
-        _ => bail!("{words:?}: use here, cluster, cluster long, docker, parsed, or not run: WHY"),
+        _ => bail!(
+            "{words:?}: use here, cluster, cluster long, production, merged into FILE, docker, parsed, or not run: WHY"
+        ),
     };
     Ok(Treatment::Run { place, until })
 }
@@ -254,6 +301,18 @@ mod tests {
             until: None,
         };
         assert_eq!(runbook[0].treatment, run);
+    }
+
+    #[test]
+    fn annotated_yaml_block_is_a_patch_or_is_merged_into_a_file() {
+        let text = "# A\n\n<!-- commands: cluster -->\n```yaml\na: b\n```\n\n\
+                    <!-- commands: merged into v.yaml -->\n```yaml\nc: d\n```\n\n\
+                    - e\n\n  ```yaml\n  f:\n    g: h\n  ```\n";
+        let blocks = page(text).unwrap();
+        let texts: Vec<_> = blocks.iter().map(|block| block.text.as_str()).collect();
+        assert_eq!(texts, [&patch_command("a: b\n"), "c: d\n"]);
+        assert_eq!(blocks[1].treatment, Treatment::MergedInto("v.yaml".into()));
+        assert_eq!(yaml_blocks(text), ["a: b\n", "c: d\n", "f:\n  g: h\n"]);
     }
 
     #[test]

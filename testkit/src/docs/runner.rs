@@ -22,7 +22,7 @@ const LINKED_DIRECTORIES: [&str; 3] = ["charts", "deploy", "examples"];
 /// Timeout of a command block. A changed setting can take two minutes to reach the pods.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// Timeout of a block marked `cluster long`.
+/// Timeout of a block marked `cluster long` or `production`.
 const LONG_LIMIT: Duration = Duration::from_secs(600);
 
 /// Runs command blocks sequentially in one temporary directory.
@@ -78,7 +78,7 @@ impl BlockRunner {
         };
         let limit = match place {
             RunEnvironment::Here | RunEnvironment::Cluster => LIMIT,
-            RunEnvironment::ClusterLong => LONG_LIMIT,
+            RunEnvironment::ClusterLong | RunEnvironment::Production => LONG_LIMIT,
         };
         let text = filled_in(&block.text, placeholders);
         let log = self.directory.path().join(".output");

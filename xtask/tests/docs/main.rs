@@ -5,6 +5,7 @@ mod book;
 mod commands;
 mod differences;
 mod full_tier;
+mod remedies;
 mod terms;
 
 use std::path::PathBuf;

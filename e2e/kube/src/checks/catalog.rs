@@ -104,6 +104,7 @@ pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Short placement::single_node_is_reported "an ensemble on a single node serves, and reports the risk";
     Short storage_classes::missing_default_is_corrected "a missing default StorageClass is reported, and corrected in the spec";
     Short autoscaler::observers_follow_cpu_usage "the example's autoscaler scales observers up and down with their CPU usage";
+    Short docs::production::helm_path "the production pages lead to a backed-up ensemble with Helm, and a runbook's remedy survives the next upgrade";
     Short released::operator_is_upgraded "the released operator and its servers are upgraded, and clients keep their locks";
     Short tenants::released_tenants_keep_working "the applications of the last release's tenants keep their logins and locks through the upgrade";
 };

@@ -2,6 +2,8 @@
 //! ensemble `orders`, kubectl with the plugin, Helm, `quorate` and a checkout. Commands that change the ensemble run
 //! with the long checks.
 
+pub(super) mod production;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -27,8 +29,11 @@ const NAMED: [&str; 3] = ["shop", "bank", OTHER_NAMESPACE];
 const OTHER_RELEASE: &str = "zoo";
 const OTHER_NAMESPACE: &str = "zoo-system";
 
-/// The Helm values file that selects the images built from this checkout.
-const IMAGES: &str = "images.yaml";
+/// The values file of the operator's chart. It selects the images built from this checkout.
+const OPERATOR_VALUES: &str = "operator-values.yaml";
+
+/// The hash of a super user's password, for the placeholder `HASH`.
+const SUPER_HASH: &str = "xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
 /// The ensemble name used in the documentation.
 const ENSEMBLE: &str = "orders";
@@ -50,6 +55,14 @@ pub(super) fn commands_in_the_pages(context: &CheckContext<'_>) -> Result<String
 /// Runs the documentation's commands that restart or scale an ensemble, or install a chart.
 pub(super) fn long_commands_in_the_pages(context: &CheckContext<'_>) -> Result<String> {
     run(context, RunEnvironment::ClusterLong)
+}
+
+/// Returns the first `yaml` block of `page` that contains `keyword`.
+pub(super) fn spec_change(page: &str, keyword: &str) -> Result<Value> {
+    let blocks = blocks::yaml_blocks(&fs::read_to_string(repository_file(page))?);
+    let block = blocks.iter().find(|block| block.contains(keyword));
+    let block = block.with_context(|| format!("{page} has no YAML with {keyword:?}"))?;
+    Ok(serde_saphyr::from_str(block)?)
 }
 
 fn run(context: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
@@ -76,6 +89,7 @@ fn run(context: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
     let kube_context = kubectl.run(&["config", "current-context"])?;
     let placeholders = [
         ("CONTEXT", kube_context.trim()),
+        ("HASH", SUPER_HASH),
         ("NAME", ENSEMBLE),
         ("NAMESPACE", NAMESPACE),
         ("POD", "orders-voter-0"),
@@ -89,7 +103,7 @@ fn run(context: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
             kubectl.ensure_namespace(name)?;
         }
         let outcome = run_all(context, &place, &blocks, &placeholders);
-        let images = place.directory().join(IMAGES);
+        let images = place.directory().join(OPERATOR_VALUES);
         install::again(
             kubectl,
             &repository_file(install::CHART),
@@ -130,7 +144,7 @@ fn run_all(
 /// watches all namespaces.
 fn reset_operator(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let kubectl = context.zke.kubectl;
-    let images = place.directory().join(IMAGES);
+    let images = place.directory().join(OPERATOR_VALUES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
     // Reading the values fails if a documented command has uninstalled the operator.
     if install::values(kubectl).is_ok_and(|values| values == installed) {
@@ -199,7 +213,7 @@ fn block_runner(context: &CheckContext<'_>) -> Result<BlockRunner> {
 
 /// Installs a `helm` wrapper script that makes the operator's chart use the locally loaded images, which no registry has.
 fn helm(context: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
-    let values = place.directory().join(IMAGES);
+    let values = place.directory().join(OPERATOR_VALUES);
     fs::write(&values, install::values(context.zke.kubectl)?.to_string())?;
     let program = clients::helm(context.progress)?;
     let script = format!(

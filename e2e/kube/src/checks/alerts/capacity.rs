@@ -12,6 +12,7 @@ use zk_wire::client::ErrorCode;
 use super::{AlertMonitor, MINUTE};
 use crate::checks::broken_pods::{ExpectedCondition, wait_reported};
 use crate::checks::clients::equal_digests;
+use crate::checks::docs::spec_change;
 use crate::checks::faults::replace;
 use crate::checks::plugin::plugin;
 use crate::checks::validation::set;
@@ -23,6 +24,8 @@ use crate::zke::{Zke, pod_name};
 
 /// A dedicated namespace for this check.
 const NAMESPACE: &str = "quorate-e2e-full";
+
+const RUNBOOK: &str = "docs/runbooks/ZkWritesRefused.md";
 
 /// The subtree that the client fills, and the size of each of its znodes.
 const QUEUE: &str = "/app/queue";
@@ -73,7 +76,7 @@ fn fill_and_resolve(context: &CheckContext<'_>) -> Result<String> {
         "{subtrees}"
     );
 
-    follow_runbook(context, "storage")?;
+    change_spec_as_in_runbook(context, "storage")?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     // The harness's provisioner only records a volume's new size, so provide the space by deleting the ballast files.
     disks.iter().try_for_each(SmallDisk::free)?;
@@ -89,7 +92,7 @@ fn fill_and_resolve(context: &CheckContext<'_>) -> Result<String> {
         "a server has restarted"
     );
 
-    follow_runbook(context, "memory")?;
+    change_spec_as_in_runbook(context, "memory")?;
     context.zke.wait_ready(context.progress, READY_LIMIT)?;
     wait_writable(context)?;
     follow_runbook(context, "deleteall")?;
@@ -231,9 +234,17 @@ fn wait_degraded(
     Ok(())
 }
 
+/// Applies the runbook's change of the spec that contains `keyword`.
+fn change_spec_as_in_runbook(context: &CheckContext<'_>, keyword: &str) -> Result<()> {
+    let change = spec_change(RUNBOOK, keyword)?;
+    context.progress.say(change.to_string());
+    let spec = change.get("spec").context("the change has no spec")?;
+    context.zke.patch(spec)
+}
+
 /// Runs the runbook's command that contains `keyword`, and returns its output.
 fn follow_runbook(context: &CheckContext<'_>, keyword: &str) -> Result<String> {
-    let page = monitoring::text("docs/runbooks/ZkWritesRefused.md")?;
+    let page = monitoring::text(RUNBOOK)?;
     let mut commands = page
         .split(['`', '\n'])
         .filter_map(|text| text.strip_prefix("kubectl "));
@@ -245,7 +256,7 @@ fn follow_runbook(context: &CheckContext<'_>, keyword: &str) -> Result<String> {
         "NAME" => context.zke.name,
         "NAMESPACE" => NAMESPACE,
         "PATH" => QUEUE,
-        word => word.trim_matches('\''),
+        word => word,
     };
     match command
         .split(' ')
