@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use crate::ensemble;
-use crate::process::{Server, ask, page, word};
+use crate::process::{Server, ask, page, wait_for, word};
 
 /// The HTTP header that authenticates as the superuser, whom `SUPER_DIGEST` configures.
 const SUPER: &str = "Authorization: digest super:pw";
@@ -33,7 +33,10 @@ fn snapshot_command_streams_without_writing_file() {
         names.sort();
         names
     };
-    let before = files();
+    // The server writes its first snapshot in the background.
+    let before = wait_for("the first snapshot", || {
+        Some(files()).filter(|names| *names == ["snapshot.0"])
+    });
     let mut stream = TcpStream::connect(&server.admin).unwrap();
     write!(
         stream,
