@@ -43,6 +43,14 @@ spec:
       jsonPath: .status.conditions[?(@.type=='BackupHealthy')].reason
       name: Backup
       type: string
+    - description: Releases that the servers run
+      jsonPath: .status.version
+      name: Version
+      type: string
+    - description: Progress towards the operator's default image
+      jsonPath: .status.upgrade.state
+      name: Upgrade
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -5280,6 +5288,12 @@ spec:
                 - complete
                 - voters
                 type: object
+              image:
+                description: |-
+                  The image that new pods get: `spec.image`, the operator's default image, or the running one until it is the
+                  ensemble's turn.
+                nullable: true
+                type: string
               laggingVoters:
                 description: >-
                   The voters, of any site, that follow the leader but are more than a second
@@ -5739,6 +5753,37 @@ spec:
                 description: |-
                   The connect string for TLS connections. It has only the address of `NAME-client` while the certificate lacks the
                   names of the Services `NAME-connect-N`. Unset if there is no TLS port.
+                nullable: true
+                type: string
+              upgrade:
+                description: |-
+                  Progress towards the operator's default image. Unset in a new ensemble, and if `spec.image` names another image,
+                  unless the default one has failed here.
+                nullable: true
+                properties:
+                  image:
+                    description: The default image.
+                    type: string
+                  message:
+                    description: Why the ensemble waits, is skipped or has failed.
+                    type: string
+                  state:
+                    description: |-
+                      `Waiting` for its turn, `Skipped` while it cannot restart its servers, `Rolling` out the image, `Failed` on the
+                      image, which stops all other ensembles, or `Done`.
+                    enum:
+                    - Waiting
+                    - Skipped
+                    - Rolling
+                    - Failed
+                    - Done
+                    type: string
+                required:
+                - image
+                - state
+                type: object
+              version:
+                description: The releases that the servers last reported, separated by commas.
                 nullable: true
                 type: string
               voters:

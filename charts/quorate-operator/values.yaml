@@ -15,6 +15,15 @@ serverImage:
   tag: ""
   digest: ""
 
+# How the ensembles get a new serverImage, see docs/kubernetes/upgrade.md.
+upgrade:
+  # Ensembles that go before all others, in this order: NAMESPACE/NAME, or NAMESPACE for all of its ensembles.
+  first: []
+  # Number of ensembles that restart their servers at once.
+  concurrency: 1
+  # Restart no further healthy server for the new image.
+  paused: false
+
 # Number of operator pods. One is active; if it fails, another one takes over within seconds.
 replicas: 2
 

@@ -5,10 +5,11 @@
 //! 3. `observe` reads the cluster and queries the servers. The reports of servers that serve another ensemble are discarded.
 //! 4. `precheck` stops at name conflicts and at copied volumes, and rebuilds a lost status. With that status, a
 //!    site is validated once more, and its new observer zones get ids that no other member uses.
-//! 5. `plan` computes the conditions and at most one disruptive step.
-//! 6. `persist` writes the plan's decisions to the status.
-//! 7. `execute` issues certificates, applies the objects from `build`, and takes the step.
-//! 8. `report` publishes the status, Events and metrics.
+//! 5. `upgrade` chooses the image: a new default one only when it is the ensemble's turn.
+//! 6. `plan` computes the conditions and at most one disruptive step.
+//! 7. `persist` writes the decisions to the status.
+//! 8. `execute` issues certificates, applies the objects from `build`, and takes the step.
+//! 9. `report` publishes the status, Events and metrics.
 //!
 //! `validate`, `precheck`, `plan`, `routing` and `build` are pure. The other modules serve several stages. The operator may be
 //! killed between any two API calls: the next reconcile starts from the state that it then observes.
@@ -40,18 +41,18 @@ mod rejection;
 pub(crate) mod report;
 mod requeue;
 mod routing;
-mod schedule;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]
 mod site_tests;
 pub mod status;
 mod tenant;
+mod upgrade;
 pub mod validate;
 
 use kube::runtime::controller::Action;
 
-pub use self::context::{Context, OwnershipTracker, ReconcileCache, RolloutGate};
+pub use self::context::{Context, Fleet, OwnershipTracker, ReconcileCache};
 use self::ownership::Ownership;
 use self::precheck::Verdict;
 use crate::error::ReconcileError;
@@ -120,6 +121,7 @@ async fn run_stages<M: Members>(
     plan::discard_foreign_reports(&ensemble, &mut observed);
     #[cfg(test)]
     let ensemble = model::tap::after_observation(ensemble, &mut observed);
+    let ensemble = upgrade::keep_image(context, &object, ensemble, &observed);
     match precheck::check(&object, &ensemble, &observed) {
         Verdict::Proceed => {}
         Verdict::Rebuild(status) => {
@@ -138,12 +140,13 @@ async fn run_stages<M: Members>(
         return report::blocked(context, &object, invalid.into()).await;
     }
     let ensemble = ensemble.with_free_observer_ids(&observed);
-    let ensemble = backup::with_held_pruning(ensemble, &object, &observed);
+    let mut ensemble = backup::with_held_pruning(ensemble, &object, &observed);
+    let upgrade = Box::pin(upgrade::decide(context, &object, &mut ensemble, &observed)).await?;
     let now = (context.clock)();
     let plan = plan::plan(&ensemble, &observed, now);
     #[cfg(test)]
     let plan = model::tap::after_plan(&ensemble, &observed, plan);
-    let persisted = persist::decisions(context, object, ensemble, &observed, plan, now);
+    let persisted = persist::decisions(context, object, ensemble, &observed, (upgrade, plan), now);
     let persisted = Box::pin(persisted).await?;
     let outcome = Box::pin(execute::execute(context, &persisted)).await?;
     Box::pin(report::outcome(context, persisted, outcome)).await

@@ -37,6 +37,7 @@ pub(crate) fn seconds_ago(seconds: i64) -> Timestamp {
 pub(crate) fn defaults() -> OperatorSettings {
     OperatorSettings {
         pods: Default::default(),
+        upgrade: Default::default(),
         key: RootKey::from_bytes(&[7; 32]).unwrap().into(),
         server_image: "registry.example/quorate:1".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
@@ -191,6 +192,7 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             ..ServerSet::default()
         }),
         pod: Some(pod),
+        volumes: BTreeMap::new(),
         agent_exit: None,
         report: Some(BackupPage {
             archived_at: Some(seconds_ago(20)),
@@ -272,7 +274,7 @@ pub(crate) fn voter(
             capacity: None,
             leader_changes: Vec::new(),
             protects_sessions: Some(true),
-            is_previous_release: false,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             blocker: None,
             instance_id: "first".to_owned(),
             instance_hash: None,

@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use quorate_operator::ensemble::validate::OperatorSettings;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
 use quorate_operator::ensemble::validate::permission::Permission;
 use quorate_operator::ensemble::validate::pods::PodRules;
-use quorate_operator::ensemble::{Context, RolloutGate, controller};
+use quorate_operator::ensemble::validate::upgrade_rules::{EnsembleSelector, UpgradeRules};
+use quorate_operator::ensemble::{Context, Fleet, controller};
 #[cfg(feature = "failpoints")]
 use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, FailpointRule, Failpoints};
 use quorate_operator::health::{self, Readiness};
@@ -75,6 +77,8 @@ struct RunArguments {
     /// Container image of the server for ensembles without spec.image
     #[arg(long, env = "QUORATE_IMAGE")]
     server_image: String,
+    #[command(flatten)]
+    upgrade: UpgradeArguments,
     /// DNS domain of the cluster
     #[arg(long, env = "QUORATE_CLUSTER_DOMAIN", default_value = "cluster.local")]
     cluster_domain: String,
@@ -106,6 +110,30 @@ struct RunArguments {
     /// File with the log levels, e.g. info,kube=debug. Changes apply without a restart. Defaults to RUST_LOG
     #[arg(long, env = "QUORATE_LOG_LEVEL_FILE")]
     log_level_file: Option<PathBuf>,
+}
+
+/// Options for the rollout of a new server image.
+#[derive(Debug, clap::Args)]
+struct UpgradeArguments {
+    /// Comma-separated NAMESPACE or NAMESPACE/NAME of the ensembles that get a new server image first, in this order
+    #[arg(long, env = "QUORATE_UPGRADE_FIRST", value_delimiter = ',')]
+    upgrade_first: Vec<EnsembleSelector>,
+    /// Number of ensembles that roll out a new server image at once
+    #[arg(long, env = "QUORATE_UPGRADE_CONCURRENCY", default_value_t = NonZeroUsize::MIN)]
+    upgrade_concurrency: NonZeroUsize,
+    /// Restart no healthy server for a new server image
+    #[arg(long, env = "QUORATE_UPGRADE_PAUSED")]
+    upgrade_paused: bool,
+}
+
+impl UpgradeArguments {
+    fn rules(&self) -> UpgradeRules {
+        UpgradeRules {
+            first: self.upgrade_first.clone(),
+            concurrency: self.upgrade_concurrency,
+            paused: self.upgrade_paused,
+        }
+    }
 }
 
 /// Options for the operators' Lease and the namespaces to watch.
@@ -342,6 +370,7 @@ async fn run_controller(
         defaults: OperatorSettings {
             key,
             server_image: arguments.server_image.clone(),
+            upgrade: arguments.upgrade.rules(),
             cluster_domain: arguments.cluster_domain.clone(),
             operator_namespace: namespace,
             issuing: arguments.issuing.rules(),
@@ -352,7 +381,7 @@ async fn run_controller(
         recorder: Recorder::new(client, reporter(arguments)),
         cache: Arc::default(),
         ownership: Arc::default(),
-        rollout_gate: Arc::new(RolloutGate::new(scope.clone())),
+        fleet: Arc::new(Fleet::new(scope.clone())),
         traces: traces.clone(),
     };
     let ended = tokio::select! {

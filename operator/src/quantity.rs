@@ -53,6 +53,11 @@ impl Size {
         self.nanos
     }
 
+    /// Returns the value in whole base units, such as bytes, rounded down. Saturates.
+    pub(crate) fn whole_units(&self) -> u64 {
+        u64::try_from(self.nanos / 10_u128.pow(PLACES)).unwrap_or(u64::MAX)
+    }
+
     /// Returns the quantity in its original spelling.
     pub fn quantity(&self) -> &Quantity {
         &self.quantity

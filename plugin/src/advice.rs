@@ -2,11 +2,11 @@
 
 use quorate_admin::status::BlockerPage;
 use quorate_crd::recovery_request::parse_zxid;
-use quorate_crd::{Reason, SiteRole, SiteServerState, condition_type};
+use quorate_crd::{Reason, SiteServerState, condition_type};
 
 use crate::operators;
 use crate::text::sanitize;
-use crate::view::{Member, Role, Site, View, set_role_command};
+use crate::view::{Member, Role, Site, View};
 
 /// Maximum number of down members that get their own advice. If more are down, they probably share one cause.
 const MEMBERS_MAX: usize = 3;
@@ -38,10 +38,8 @@ pub fn next_steps(view: &View) -> Vec<String> {
         steps.extend(placement_advice(view));
     }
     if view.site.as_ref().is_some_and(|site| site.fenced) {
-        steps.push(format!(
-            "another site was promoted by force; to keep this one as its standby: {}",
-            set_role_command(name, namespace, SiteRole::Standby)
-        ));
+        let step = "another site was promoted by force; to keep this one as its standby, set spec.site.role to Standby";
+        steps.push(step.to_owned());
     }
     if has_reason(Reason::VoterLagging) {
         let step = "a voter lags: repair its disk or its network, and stop no other voter until it has caught up";
@@ -60,10 +58,7 @@ pub fn next_steps(view: &View) -> Vec<String> {
             operators::SELECTOR
         ));
     } else if view.suspended {
-        steps.push(format!(
-            "resume the operator: kubectl patch zke {name} -n {namespace} --type merge -p \
-             '{{\"spec\":{{\"suspend\":false}}}}'"
-        ));
+        steps.push("resume the operator: set spec.suspend to false".to_owned());
     } else if view.conditions.is_empty() || !view.up_to_date {
         steps.push(
             "the operator has not processed this spec yet; if this does not change: kubectl get pods -A -l \
@@ -84,11 +79,7 @@ pub fn next_steps(view: &View) -> Vec<String> {
 fn only_step(view: &View) -> Option<String> {
     let has_reason = |reason: Reason| view.conditions.iter().any(|c| c.reason == reason);
     if has_reason(Reason::Stopped) {
-        return Some(format!(
-            "to start the servers: kubectl patch zke {} -n {} --type merge -p \
-             '{{\"spec\":{{\"stopped\":false}}}}'",
-            view.name, view.namespace
-        ));
+        return Some("to start the servers, set spec.stopped to false".to_owned());
     }
     let steps = [
         (Reason::PodNotStopping, "follow the message of Degraded"),
@@ -417,7 +408,7 @@ mod tests {
             ),
             (
                 fenced.site_status("fenced", true.into()),
-                r#"{"role":"Standby"}"#,
+                "set spec.site.role to Standby",
             ),
         ] {
             let steps = next_steps(&made.view());

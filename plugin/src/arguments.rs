@@ -87,7 +87,7 @@ pub enum Command {
 pub struct Status {
     /// Name of the ensemble [default: all in the namespace]
     pub name: Option<String>,
-    /// Show the ensembles of all namespaces
+    /// Show one line for each ensemble of all namespaces, with problems first
     #[arg(short = 'A', long, conflicts_with_all = ["name", "namespace"])]
     pub all_namespaces: bool,
     /// Machine-readable output format

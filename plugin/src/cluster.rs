@@ -177,12 +177,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Builds the error for an ensemble with `spec.suspend` set, including the command that resumes it.
+    /// Builds the error for an ensemble with `spec.suspend` set, with the remedy.
     #[must_use]
     pub fn suspended_error(&self, name: &str) -> Failure {
         Failure::Suspended(format!(
-            "{name} is suspended, so the operator restarts nothing: kubectl patch zke {name} -n {} --type \
-             merge -p '{{\"spec\":{{\"suspend\":false}}}}', then run this command again",
+            "{name} in {} is suspended, so the operator restarts nothing: set spec.suspend to false, then run this \
+             command again",
             self.namespace
         ))
     }

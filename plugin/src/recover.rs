@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, ENSEMBLES};
 use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
 use crate::text::sanitize;
-use crate::view::{ObservedEnsemble, View, assemble, set_role_command};
+use crate::view::{ObservedEnsemble, View, assemble};
 use crate::wait::Wait;
 use crate::{admin, status};
 
@@ -99,8 +99,7 @@ fn check_no_quorum(view: &View, copies: &Copies, mode: Mode) -> Result<(), Failu
         Mode::Recover => format!("{sign}: there is nothing to recover"),
         Mode::Promote => format!(
             "{sign}, so the ensemble has a quorum and nothing needs to be forced. A planned switchover loses no \
-             write: first run {}, then set the role Standby in the other site",
-            set_role_command(&view.name, &view.namespace, SiteRole::Voter)
+             write: first set spec.site.role to Voter here, then to Standby in the other site"
         ),
     }))
 }
@@ -159,8 +158,7 @@ async fn submit(
         && let Err(failure) = patch(json!({ "spec": with_role(SiteRole::Standby) })).await
     {
         return Err(Failure::Site(format!(
-            "{refusal}\nsite.role is still Voter ({failure}); set it back: {}",
-            set_role_command(name, &cluster.namespace, SiteRole::Standby)
+            "{refusal}\nsite.role is still Voter ({failure}); set it back to Standby"
         )));
     }
     outcome

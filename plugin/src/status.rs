@@ -1,9 +1,9 @@
-//! `kubectl quorate status`: collects the state of ensembles and prints it as a tree or as JSON.
+//! `kubectl quorate status`: collects the state of ensembles and prints it as a tree, a table or JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
 
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use quorate_crd::ZkEnsemble;
@@ -39,13 +39,10 @@ pub async fn run(cluster: &Cluster, args: &Status) -> Result<u8, Failure> {
         Some(name) => vec![cluster.ensemble(name).await?],
         None => cluster.ensembles(args.all_namespaces).await?,
     };
-    let observe_all = async {
-        let mut observed = Vec::with_capacity(objects.len());
-        for object in objects {
-            observed.push(observe(cluster, object).await?);
-        }
-        Ok::<_, Failure>(observed)
-    };
+    let observe_all = futures::stream::iter(objects)
+        .map(|object| observe(cluster, object))
+        .buffered(CONCURRENCY)
+        .try_collect::<Vec<_>>();
     let (observed, operators) = tokio::join!(observe_all, operators::discover(cluster));
     let mut views = Vec::new();
     for mut looked in observed? {
@@ -73,8 +70,13 @@ pub async fn run(cluster: &Cluster, args: &Status) -> Result<u8, Failure> {
             )
         };
         anstream::println!("no ensembles in {scope}");
+        return Ok(0);
     }
     let width = terminal_width();
+    if args.all_namespaces {
+        anstream::print!("{}", tree::draw_all(&views, width));
+        return Ok(0);
+    }
     let drawn: Vec<String> = views.iter().map(|view| tree::draw(view, width)).collect();
     anstream::print!("{}", drawn.join("\n"));
     Ok(0)

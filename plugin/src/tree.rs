@@ -2,6 +2,7 @@
 //! Does no I/O.
 
 mod capacity;
+mod fleet;
 mod sites;
 mod table;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use std::fmt::Display;
 use anstyle::{AnsiColor, Style};
 use quorate_crd::condition_type;
 
+pub use self::fleet::draw_all;
 use crate::advice::next_steps;
 use crate::text::{WIDTH_MIN, display_width, pad, wrap};
 use crate::view::{Backup, Condition, Member, Site, View};
@@ -59,6 +61,13 @@ pub fn draw(view: &View, width: Option<usize>) -> String {
     section(&mut out, "Capacity", &capacity::lines(view), width);
     let backup = view.backup.as_ref().map(backup);
     section(&mut out, "Backup", backup.as_slice(), width);
+    let upgrade = view
+        .upgrade
+        .as_ref()
+        .filter(|upgrade| !upgrade.message.is_empty());
+    let upgrade =
+        upgrade.map(|found| format!("to {}: {:?}: {}", found.image, found.state, found.message));
+    section(&mut out, "Upgrade", upgrade.as_slice(), width);
     section(&mut out, "Doing", &[current_activity(view)], width);
     section(&mut out, "Next", &next_steps(view), width);
     section(&mut out, "Not seen", &view.remarks, width);

@@ -8,10 +8,11 @@ mod site;
 
 use quorate_admin::capacity::CapacityPage;
 use quorate_admin::status::BlockerPage;
+use quorate_crd::Upgrade;
 use serde::Serialize;
 
 pub use assemble::{ObservedEnsemble, StatusResponse, assemble};
-pub use site::{Site, set_role_command};
+pub use site::Site;
 
 /// The state of one ensemble, as shown by `kubectl quorate status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -57,6 +58,12 @@ pub struct View {
     pub site: Option<Site>,
     /// Status of the backup, if the ensemble has one.
     pub backup: Option<Backup>,
+    /// The releases that the servers last reported to the operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// Progress towards the operator's default image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
     /// The operator's operation in progress, if any.
     pub operation: Option<OperationSummary>,
     /// The reason why no operator is active; `None` if one is, or if that is unknown.

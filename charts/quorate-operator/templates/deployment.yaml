@@ -58,6 +58,14 @@ spec:
           env:
             - name: QUORATE_IMAGE
               value: {{ include "quorate-operator.image" (list "serverImage" $) | quote }}
+            {{- with .Values.upgrade.first }}
+            - name: QUORATE_UPGRADE_FIRST
+              value: {{ join "," . | quote }}
+            {{- end }}
+            - name: QUORATE_UPGRADE_CONCURRENCY
+              value: {{ .Values.upgrade.concurrency | quote }}
+            - name: QUORATE_UPGRADE_PAUSED
+              value: {{ .Values.upgrade.paused | quote }}
             - name: QUORATE_CLUSTER_DOMAIN
               value: {{ .Values.clusterDomain | quote }}
             - name: QUORATE_LEASE

@@ -352,6 +352,10 @@ spec:
           env:
             - name: QUORATE_IMAGE
               value: "quorate.dev/quorate:0.5.0"
+            - name: QUORATE_UPGRADE_CONCURRENCY
+              value: "1"
+            - name: QUORATE_UPGRADE_PAUSED
+              value: "false"
             - name: QUORATE_CLUSTER_DOMAIN
               value: "cluster.local"
             - name: QUORATE_LEASE

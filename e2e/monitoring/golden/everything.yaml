@@ -424,6 +424,10 @@ spec:
           env:
             - name: QUORATE_IMAGE
               value: "registry.example/quorate:1.2.3"
+            - name: QUORATE_UPGRADE_CONCURRENCY
+              value: "1"
+            - name: QUORATE_UPGRADE_PAUSED
+              value: "false"
             - name: QUORATE_CLUSTER_DOMAIN
               value: "cluster.example"
             - name: QUORATE_LEASE

@@ -108,6 +108,7 @@ mod tls;
     reason = "the schema derive copies each struct into a private place"
 )]
 mod updates;
+mod upgrade;
 
 pub use auth::Auth;
 pub use backup::{BACKUP_SUFFIX, Backup, BackupGapStatus, BackupStatus, BackupVolume};
@@ -151,6 +152,7 @@ pub use tenant::{
 };
 pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, PeerTlsPhase, Tls};
 pub use updates::{Day, Updates, Window};
+pub use upgrade::{Upgrade, UpgradeState};
 
 /// Label whose value is the name of the ensemble that an object belongs to.
 pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";

@@ -100,7 +100,7 @@ reasons! {
         VolumesUnclear "the volumes of a deleted ensemble of this name are from different or unknown ensembles, or a clone has no copied claim" => "[delete or annotate the claims in the message](../kubernetes/uninstall.md#use-the-data-again)";
         ObjectsMissing "the StatefulSet or `zoo.cfg` is missing, and the operator may not write it" => "unset `suspend`, or correct the spec";
         ServersOutdated "a server in any site is older than 0.4.0, so the operator changes nothing" => "run 0.4.0 everywhere first: install its operator, set any `spec.image` to that release, wait until all servers run it, and upgrade again. If you have just changed to an old image, change back";
-        InvalidSpec "the spec fails the operator's validation" => "correct the field that the message names";
+        InvalidSpec "the spec fails the operator's validation, or lowers a limit below what the data needs" => "correct the field that the message names";
         NameTaken "an object with a name that the ensemble needs has another owner, or lacks its [labels](../reference/labels.md#labels). For `NAME-connect` and `NAME-connect-N`, `Degraded` stays False, and the ensemble is managed without that object" => "rename that object, or choose another name for the ensemble";
         EarlierEnsembleLeaving "objects of a deleted ensemble of this name are still there" => "wait until Kubernetes has deleted them";
     }
@@ -221,7 +221,7 @@ reasons! {
         WaitingForLeader "the operator waits for an election";
         WaitingForWindow "restarts wait for a window of [`spec.updates`](../kubernetes/upgrade.md#restart-only-at-certain-times)";
         UpdatesPaused "`spec.updates.paused` is set";
-        WaitingForTurn "the operator restarts another ensemble first, after an upgrade";
+        WaitingForTurn "the ensemble gets the operator's default image [when it is its turn](../kubernetes/upgrade.md#upgrade-a-fleet)";
         Suspended "the operator changes nothing, because `spec.suspend` is set";
         Stopped "no server runs, because `spec.stopped` is set or the namespace is being deleted";
     }
@@ -235,7 +235,7 @@ reasons! {
         FallingBack "returns a voter to the previous spec after [a bad change](../kubernetes/upgrade.md#a-bad-change)";
         Restored "restarts the first voter without access to the backup that it has restored";
         Recovering "restarts a server with the members after a recovery";
-        VolumePending "restarts a voter so that its file system can grow";
+        VolumePending "restarts a voter or the backup pod so that its file system can grow";
         VolumeReplaced "restarts a voter on a volume of the new StorageClass";
         GrowingVolume "raises the size of a claim";
         DeletingVolume "deletes the claim of a removed voter, or one of another StorageClass";

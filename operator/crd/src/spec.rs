@@ -83,6 +83,18 @@ use super::updates::Updates;
         json_path = ".status.conditions[?(@.type=='BackupHealthy')].reason",
         description = "Reason of the BackupHealthy condition"
     ),
+    printcolumn(
+        name = "Version",
+        type_ = "string",
+        json_path = ".status.version",
+        description = "Releases that the servers run"
+    ),
+    printcolumn(
+        name = "Upgrade",
+        type_ = "string",
+        json_path = ".status.upgrade.state",
+        description = "Progress towards the operator's default image"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Message",

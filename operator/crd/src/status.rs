@@ -12,6 +12,7 @@ use super::backup::BackupStatus;
 use super::migration::MigrationStatus;
 use super::site::SiteStatus;
 use super::tls::PeerTlsPhase;
+use super::upgrade::Upgrade;
 
 /// Condition types. All are always present, except those for TLS, backups and sites.
 pub mod condition_type {
@@ -121,6 +122,17 @@ pub struct ZkEnsembleStatus {
     /// All sites of the ensemble. Present only if `spec.site` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<SiteStatus>,
+    /// The image that new pods get: `spec.image`, the operator's default image, or the running one until it is the
+    /// ensemble's turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The releases that the servers last reported, separated by commas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// Progress towards the operator's default image. Unset in a new ensemble, and if `spec.image` names another image,
+    /// unless the default one has failed here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

@@ -4,6 +4,7 @@
 //! only. A new operator process runs the balancer once more, which closes nothing if the connections are even.
 
 pub(super) mod controller;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -43,7 +43,7 @@ pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
 pub use labels::{
     ADDRESS_LABELS, MANAGED_BY_SELECTOR, ensemble_selector, managed_voter_selector,
-    observer_selector, voter_labels, voter_pod_labels, voter_selector,
+    observer_selector, servers_selector, voter_labels, voter_pod_labels,
 };
 pub(super) use peer_tls::{bundle_key, file_key, mounted_trust};
 pub use pins::{Pins, StoredTemplate, Trial};

@@ -1,8 +1,9 @@
 //! The clients, settings and in-memory state shared by all reconciles.
 
 mod cache;
+mod fleet;
 pub(super) mod ownership_tracker;
-mod rollout_gate;
+pub(super) mod turns;
 
 use std::sync::Arc;
 
@@ -12,9 +13,9 @@ use kube::runtime::events::Recorder;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 pub use self::cache::ReconcileCache;
+pub(super) use self::cache::VerifiedTenant;
+pub use self::fleet::Fleet;
 pub use self::ownership_tracker::OwnershipTracker;
-pub(super) use self::rollout_gate::PermitHolder;
-pub use self::rollout_gate::RolloutGate;
 use super::status;
 use super::validate::OperatorSettings;
 use crate::error::ReconcileError;
@@ -44,8 +45,8 @@ pub struct Context<M> {
     pub cache: Arc<ReconcileCache>,
     /// Tracks which ensembles are claimed by another operator installation.
     pub ownership: Arc<OwnershipTracker>,
-    /// Limits rollouts caused by an operator upgrade to one ensemble at a time.
-    pub rollout_gate: Arc<RolloutGate>,
+    /// The upgrade states of all ensembles.
+    pub fleet: Arc<Fleet>,
     /// Records trace spans for reconciles and their outgoing calls.
     pub traces: ReconcileTraces,
 }
@@ -54,7 +55,7 @@ impl<M> Context<M> {
     /// Drops the metrics and in-memory state of an ensemble that was deleted or is managed by another operator.
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         self.metrics.forget(namespace, name);
-        self.rollout_gate.forget(namespace, name);
+        self.fleet.forget(&format!("{namespace}/{name}"));
         self.cache.forget(namespace, name);
     }
 }

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures::future::{join, join_all};
 use futures::{FutureExt, StreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
@@ -31,8 +32,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(20);
 /// Watch events within this window trigger a single reconcile; a pod rollout produces them in bursts.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 
-/// Number of concurrent reconciles, divided evenly among the watched namespaces, with at least one each.
-const CONCURRENCY: u16 = 8;
+/// Number of concurrent reconciles in each watched namespace, or in the cluster. An ensemble has one at a time, which
+/// waits for seconds if its servers are unreachable.
+const CONCURRENCY: u16 = 64;
 
 /// Timeout of one reconcile; leaves room for a reconfiguration, which takes up to 35 s. On expiry the reconcile is
 /// cancelled, as if the operator had been killed, and retried.
@@ -55,34 +57,28 @@ pub async fn run<M: Members + Clone>(
         failures: Mutex::new(HashMap::new()),
     });
     let shutdown = shutdown.shared();
-    let namespaces = scope.watch_targets();
-    let share = CONCURRENCY / u16::try_from(namespaces.len()).unwrap_or(u16::MAX);
-    let loops = namespaces.into_iter().map(|namespace| {
-        let (state, shutdown) = (state.clone(), shutdown.clone());
-        let tenants = tenant::controller::run(state.context.clone(), namespace);
-        let balancer = balance::controller::run(state.context.clone(), namespace);
-        async move {
-            tokio::select! {
-                () = run_in(namespace, state, share.max(1), shutdown) => {}
-                ((), ()) = futures::future::join(tenants, balancer) => {}
-            }
-        }
-    });
-    futures::future::join_all(loops).await;
+    let (context, namespaces) = (&state.context, scope.watch_targets());
+    let ensembles =
+        (namespaces.iter()).map(|namespace| run_in(*namespace, state.clone(), shutdown.clone()));
+    let balancers =
+        (namespaces.iter()).map(|namespace| balance::controller::run(context.clone(), *namespace));
+    tokio::select! {
+        _ = join_all(ensembles) => {}
+        _ = join(tenant::controller::run(context, scope), join_all(balancers)) => {}
+    }
 }
 
 /// Runs the controller for one namespace, or for the whole cluster if `namespace` is `None`.
 async fn run_in<M: Members + Clone>(
     namespace: Option<&str>,
     state: Arc<ControllerState<M>>,
-    concurrency: u16,
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let client = &state.context.client.clone();
     let managed = watcher::Config::default().labels(MANAGED_BY_SELECTOR);
     let config = Config::default()
         .debounce(DEBOUNCE)
-        .concurrency(concurrency);
+        .concurrency(CONCURRENCY);
     let gone = state.clone();
     let ensembles = api::<ZkEnsemble>(client, namespace);
     Controller::new(ensembles, watcher::Config::default())

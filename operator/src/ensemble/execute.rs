@@ -26,7 +26,7 @@ mod step_guard;
 pub(super) use self::copies::stop_copies;
 use self::drift::RevertedChange;
 use super::certificates;
-use super::context::{Context, PermitHolder};
+use super::context::Context;
 use super::persist::PersistedPlan;
 use super::rejection::Rejection;
 use crate::error::ReconcileError;
@@ -42,8 +42,6 @@ pub(super) struct Outcome {
     pub(super) rejections: Vec<Rejection>,
     /// Rejected objects that are only a convenience. They hold nothing back.
     pub(super) omitted: Vec<Rejection>,
-    /// The ensemble whose rollout must finish before this ensemble may restart a pod.
-    pub(super) waiting_for: Option<PermitHolder>,
     /// Whether the first restart of a rollout has to wait, so that the voters' StatefulSet keeps its proven template.
     pub(super) is_postponed: bool,
     /// Whether no claim has the `ZkEnsemble` as an owner any more.

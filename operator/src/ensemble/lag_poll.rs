@@ -1,4 +1,4 @@
-//! Triggers a reconcile of an ensemble at rest as soon as a voter falls behind.
+//! Triggers a reconcile of an ensemble at rest as soon as a voter falls behind, or it is its turn for an upgrade.
 //!
 //! Lag changes no Kubernetes object, so no watch reports it. Until the next reconcile, the disruption budget would admit
 //! the eviction of a voter that the quorum needs. Polling only the leader costs the API server nothing.
@@ -20,7 +20,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of requests in flight.
 const CONCURRENCY: usize = 16;
 
-/// Yields the ensembles in `namespace`, or in all namespaces, whose leader reports a voter that is not in sync.
+/// Yields the ensembles in `namespace`, or in all namespaces, whose leader reports a voter that is not in sync, or
+/// whose turn has come.
 pub(super) fn triggers<M: Members>(
     context: Arc<Context<M>>,
     namespace: Option<String>,
@@ -29,10 +30,22 @@ pub(super) fn triggers<M: Members>(
         let (context, namespace) = (context.clone(), namespace.clone());
         async move {
             tokio::time::sleep(INTERVAL).await;
-            Some((stream::iter(poll(&context, namespace.as_deref()).await), ()))
+            let mut due = poll(&context, namespace.as_deref()).await;
+            due.extend(next_turn(&context, namespace.as_deref()));
+            Some((stream::iter(due), ()))
         }
     });
     rounds.flatten()
+}
+
+/// Returns a waiting ensemble whose turn has come.
+pub(super) fn next_turn<M>(
+    context: &Context<M>,
+    watched: Option<&str>,
+) -> Option<ObjectRef<ZkEnsemble>> {
+    let home = context.fleet.next_due(&context.defaults.upgrade, watched)?;
+    let (namespace, name) = home.split_once('/')?;
+    Some(ObjectRef::new(name).within(namespace))
 }
 
 /// Asks each leader once. One that does not answer is left to the watch on its pod and to the periodic reconcile.

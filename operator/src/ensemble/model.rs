@@ -1,7 +1,7 @@
 //! The simulated world in which tests run the real reconcile: Kubernetes and the servers, in virtual time.
 //!
 //! A world has one ensemble (`zab`), and a `Cluster` for each Kubernetes cluster (site) that the ensemble
-//! spans. Most ensembles have one site.
+//! spans. Most ensembles have one site. A fleet is several worlds behind one API server, each in its own namespace.
 //!
 //! - The API server: `api`, `requests`, `store`, `api_faults`, `admission`, `quota`.
 //! - The controllers: `garbage`, `sets`, `scheduler`, `volumes`, `issuer`.

@@ -28,10 +28,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use k8s_openapi::api::networking::v1::NetworkPolicy;
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Api;
 use kube::{Client, ResourceExt};
@@ -41,7 +39,7 @@ use quorate_crd::ZkEnsemble;
 pub(super) use self::changes::server_image;
 pub use self::containers::Fault;
 pub use self::exposure::{ClientPort, Exposure};
-use self::objects::{list, other_objects, server_sets};
+use self::objects::{OtherObjects, list, other_objects, server_sets};
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;
@@ -53,7 +51,7 @@ pub use self::pods::ServerPod;
 use self::pods::pods_of;
 pub(super) use self::pods::{SERVES_OTHER_ENSEMBLE, read_pod};
 pub use self::prune::{Prunable, PrunableKind};
-use self::prune::{needed_voter_ids, to_prune};
+use self::prune::{needed_voter_ids, replaced_backup_set, to_prune};
 pub use self::references::ReferenceFault;
 pub use self::sets::{ServerSet, SetIdentity};
 pub use self::site::{SiteSurvey, SurveyedMember, SurveyedState};
@@ -154,6 +152,8 @@ pub struct BackupPod {
     pub set: Option<ServerSet>,
     /// The pod of the backup server, if it exists.
     pub pod: Option<ServerPod>,
+    /// The pod's volumes, by their names in the pod.
+    pub volumes: BTreeMap<&'static str, ServerVolume>,
     /// Exit code and termination message of the backup agent's last exit, if that exit was a failure.
     pub agent_exit: Option<String>,
     /// The backup agent's status report; `None` if the agent did not answer.
@@ -185,32 +185,43 @@ pub async fn cluster<M: Members>(
     members: &M,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Observed, ReconcileError> {
-    let (
-        sets,
-        pods,
-        (others, config),
-        services,
-        budgets,
-        policies,
-        volumes,
-        (of_tls, certificates),
-    ) = futures::try_join!(
+    let (sets, pods, others, volumes, (of_tls, certificates)) = futures::try_join!(
         server_sets(client, ensemble),
         list::<Pod>(client, ensemble, "list the pods"),
         other_objects(client, ensemble),
-        list::<Service>(client, ensemble, "list the Services"),
-        list::<PodDisruptionBudget>(client, ensemble, "list the PodDisruptionBudgets"),
-        list::<NetworkPolicy>(client, ensemble, "list the NetworkPolicies"),
         volumes::volumes(client, ensemble),
         certificates(client, ensemble),
     )?;
+    let OtherObjects {
+        maps,
+        budgets,
+        services,
+        policies,
+    } = others;
     let mut found = ObjectOwners::default();
-    for (what, metadata) in others.into_iter().chain(of_tls) {
+    let named = [
+        maps.named,
+        budgets.named,
+        services.named,
+        policies.named,
+        of_tls,
+    ];
+    for (what, metadata) in named.into_iter().flatten() {
         found.classify(what, metadata, ensemble);
     }
-    let servers = server_groups(ensemble, &sets, &pods, &mut found);
+    let (services, budgets, policies) = (services.objects, budgets.objects, policies.objects);
+    let config = (maps.objects.into_iter()).find(|map| map.name_any() == ensemble.config_name());
+    let mut servers = server_groups(ensemble, &sets, &pods, &mut found);
+    servers.backup.volumes = volumes.of_backup;
     let needed = needed_voter_ids(ensemble, servers.voter_set.as_ref(), &servers.voters);
     let mut to_prune = to_prune(ensemble, &needed, &sets, &services, &budgets, &policies);
+    let (of_voters, of_backup) = (servers.voter_set.as_ref(), servers.backup.set.as_ref());
+    to_prune.extend(replaced_backup_set(
+        ensemble,
+        of_voters,
+        of_backup,
+        &servers.backup.volumes,
+    ));
     to_prune.extend(exports::observe(client, ensemble, &needed, &mut found).await?);
     let old = old_ensemble(client, members, ensemble, &mut found, &mut to_prune).await?;
     let mut observed = Observed {
@@ -280,6 +291,7 @@ fn server_groups(
         id,
         set: ours(found, &name),
         pod: pods_of(pods, (&name, set_of(&name)), id).remove(&id),
+        volumes: BTreeMap::new(),
         agent_exit: pods.iter().find(is_backup).and_then(containers::agent_exit),
         report: None,
     };

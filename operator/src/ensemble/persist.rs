@@ -4,11 +4,12 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
+use super::condition::Finding;
 use super::context::{Context, write_status};
 use super::observe::Observed;
 use super::plan::{Plan, REQUEUE_IDLE};
 use super::validate::ValidatedEnsemble;
-use super::{events, status};
+use super::{events, status, upgrade};
 use crate::error::ReconcileError;
 use crate::members::Members;
 
@@ -20,6 +21,8 @@ pub(super) struct PersistedPlan<'a> {
     pub(super) ensemble: ValidatedEnsemble,
     pub(super) observed: &'a Observed,
     pub(super) plan: Plan,
+    /// The reason why no healthy server gets the default image now.
+    pub(super) upgrade_wait: Option<Finding>,
     pub(super) planned_at: Timestamp,
     /// The status before the decisions were written; `None` for a new ensemble.
     pub(super) previous: Option<ZkEnsembleStatus>,
@@ -38,20 +41,17 @@ pub(super) async fn decisions<'a, M: Members>(
     object: ZkEnsemble,
     mut ensemble: ValidatedEnsemble,
     observed: &'a Observed,
-    plan: Plan,
+    (upgrade, plan): (upgrade::Decision, Plan),
     planned_at: Timestamp,
 ) -> Result<PersistedPlan<'a>, ReconcileError> {
     let previous = object.status.clone();
-    let reported = previous.as_ref().and_then(|s| s.observed_generation);
     ensemble.tls = plan.tls.clone();
-    let gate = &context.rollout_gate;
-    gate.observe(&ensemble, reported, plan.is_converged);
-    gate.observe_pods(&ensemble, observed, planned_at);
-    if plan.is_stopped {
-        gate.release(&ensemble);
-    }
     ensemble.formation = plan.formation.clone();
-    let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
+    let status = ZkEnsembleStatus {
+        image: Some(upgrade.image),
+        upgrade: upgrade.status,
+        ..status::with_decisions(previous.as_ref(), &ensemble, &plan)
+    };
     let object = write_status(context, object, &status).await?;
     let cache = &context.cache;
     cache.record_files(ensemble.home(), plan.pins.files.clone());
@@ -70,6 +70,7 @@ pub(super) async fn decisions<'a, M: Members>(
         ensemble,
         observed,
         plan,
+        upgrade_wait: upgrade.wait,
         planned_at,
         previous,
         status,

@@ -90,6 +90,7 @@ mod health;
 mod identity;
 mod joining;
 mod lag;
+mod limits;
 mod member_lines;
 mod migration;
 mod observers;
@@ -135,6 +136,7 @@ pub(crate) use scale::Scaling;
 pub(crate) use settings::SettingsState;
 pub use site::{ExpectedProcess, RegistryUpdate, SitePlan, StepGuard};
 pub use step::{DeletionReason, MemberChange, RestartReason, Step, TargetServer};
+pub(super) use templates::proven as proven_template;
 pub(crate) use volumes::VolumeExpansion;
 pub(crate) use wait::Wait;
 
@@ -150,13 +152,13 @@ use super::validate::tls::TlsSpec;
 
 /// Seconds for which every voter must have been ready before the next restart, so that a server that crashes soon after
 /// starting is noticed first.
-const STABILIZATION_S: i64 = 10;
+pub(super) const STABILIZATION_S: i64 = 10;
 
 /// Seconds that a pod may take to serve clients before the rollout counts as stalled.
 pub(super) const PROGRESS_DEADLINE_S: i64 = 600;
 
 /// Seconds that a pod may take to start before it is reported as unavailable.
-const START_GRACE_S: i64 = 120;
+pub(super) const START_GRACE_S: i64 = 120;
 
 /// Seconds that a pod may stay unscheduled before that is reported as a fault. Its volume may still be being
 /// provisioned.
@@ -224,10 +226,15 @@ pub struct Plan {
     pub changes_settings: bool,
     /// The operation in progress, such as a rolling update; `None` if there is none.
     pub operation: Option<Operation>,
-    /// Whether the ensemble has converged: there is no step to execute and the servers are healthy.
-    pub is_converged: bool,
     /// Maximum delay until the next reconcile.
     pub requeue_after: Duration,
+}
+
+#[cfg(test)]
+impl Plan {
+    pub(crate) fn is_converged(&self) -> bool {
+        conditions::is_converged(&self.conditions)
+    }
 }
 
 /// Computes the conditions and the next step from the spec and the observed state.
@@ -376,7 +383,6 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
         pins: decision.pins,
         if_postponed: decision.if_postponed,
         retired_claims,
-        is_converged,
         step: decision.step,
     }
 }
@@ -434,11 +440,11 @@ fn check_voter_stable(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> R
     Ok(())
 }
 
-fn serves(voter: &ServerPod) -> bool {
+pub(super) fn serves(voter: &ServerPod) -> bool {
     voter.report.as_ref().is_some_and(|report| report.serving)
 }
 
-fn seconds_since(then: Timestamp, now: Timestamp) -> i64 {
+pub(super) fn seconds_since(then: Timestamp, now: Timestamp) -> i64 {
     now.as_second() - then.as_second()
 }
 

@@ -8,14 +8,14 @@ use quorate_crd::{Reason, ZkEnsemble, ZkEnsembleStatus, condition_type};
 
 use super::certificates::SecretState;
 use super::condition::{Condition, ConditionStatus, Finding};
-use super::context::{Context, PermitHolder, name_of, write_status};
+use super::context::{Context, name_of, write_status};
 use super::execute::Outcome;
 use super::observe::Observed;
 use super::persist::PersistedPlan;
 use super::plan::Plan;
 use super::precheck::Blocked;
 use super::validate::ValidatedEnsemble;
-use super::{events, observe, rejection, requeue, status};
+use super::{events, observe, rejection, requeue, status, upgrade};
 use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::metrics::{MetricInputs, ObserverInfo};
@@ -35,8 +35,8 @@ pub(super) async fn outcome<M: Members>(
     }
     let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
     let (mut plan, now) = (persisted.plan, persisted.planned_at);
-    if let Some(holder) = &outcome.waiting_for {
-        add_permit_wait(holder, &mut plan.conditions);
+    if let Some(wait) = persisted.upgrade_wait {
+        add_upgrade_wait(wait, &mut plan.conditions);
     }
     if let Some(risk) = plan.restart_risk.take().filter(|_| outcome.step_attempted) {
         add_restart_risk(risk, &mut plan.conditions);
@@ -98,7 +98,6 @@ pub(super) async fn blocked<M: Members>(
 ) -> Result<Action, ReconcileError> {
     let (namespace, name) = name_of(object)?;
     events::check_namespace(&context.client, object, (context.clock)()).await?;
-    context.rollout_gate.skip(namespace, name);
     let (reason, message) = (blocked.reason.as_str(), blocked.message.as_str());
     tracing::warn!(
         ensemble = name,
@@ -107,7 +106,10 @@ pub(super) async fn blocked<M: Members>(
         message,
         "the ensemble is not changed"
     );
-    let status = status::compose_blocked(object, blocked.reason, message, (context.clock)());
+    let status = ZkEnsembleStatus {
+        upgrade: upgrade::skip(context, object, blocked.reason)?,
+        ..status::compose_blocked(object, blocked.reason, message, (context.clock)())
+    };
     if object.status.as_ref() != Some(&status) {
         events::publish_blocked(&context.recorder, object, reason, message).await;
         context.metrics.count_refusal(reason);
@@ -171,16 +173,13 @@ fn add_restart_risk(risk: Finding, conditions: &mut [Condition]) {
     }
 }
 
-/// Makes the `Progressing` condition say that another ensemble's rollout goes first.
-fn add_permit_wait(PermitHolder(other): &PermitHolder, conditions: &mut [Condition]) {
+/// Makes `Progressing` of an idle ensemble say why it lacks the default image.
+fn add_upgrade_wait(wait: Finding, conditions: &mut [Condition]) {
     let kind = condition_type::PROGRESSING;
-    if let Some(progressing) = conditions.iter_mut().find(|c| c.kind == kind) {
-        let message = format!(
-            "{}; waiting until {other} is done, because changes by a new version of the operator reach one \
-             ensemble at a time; to go ahead now, run kubectl quorate restart",
-            progressing.message
-        );
-        *progressing = Condition::new(kind, ConditionStatus::True, Reason::WaitingForTurn, message);
+    let is_idle = |c: &&mut Condition| c.kind == kind && c.reason == Reason::Converged;
+    if let Some(idle) = conditions.iter_mut().find(is_idle) {
+        let message = format!("the operator has a new default image; {}", wait.message);
+        *idle = Condition::new(kind, ConditionStatus::False, wait.reason, message);
     }
 }
 

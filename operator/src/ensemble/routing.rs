@@ -1,18 +1,20 @@
 //! Decides which servers are behind which client address, and builds the connect strings. Does no I/O.
 //!
 //! The pods of a dead node stay endpoints for most of a minute, and one attempt to connect to them can use up a
-//! session. So the connect string has three addresses, and all servers of a node are behind the same one: a client's
-//! next address then leads to another node. The addresses are Services and not pods, because some clients resolve a name
-//! only once, and because pods come and go with scaling.
+//! session. So a client's next address must lead to another node, and to another zone if it can. The addresses are
+//! Services and not pods, because some clients resolve a name only once, and because pods come and go with scaling.
 //!
-//! A client stays in its zone only if each of its addresses has a server there, which takes a node for each. So a larger
-//! ensemble publishes only two: the first address, and a fourth that combines the other two. Both strings always work,
-//! because applications keep copies.
+//! Invariant: all servers of a node are behind the same one of three addresses, and a running pod keeps its address,
+//! unless a published address would otherwise stay empty. The clients of a pod that moved would try it again under its
+//! new address. If all servers are on one node, they are behind every address.
 //!
 //! A pod starts with the labels of the three addresses, so that it gets clients while no operator runs. The operator leaves
-//! it one. A node keeps its address if it can, because its clients would otherwise try it again under the new one.
+//! it one: that of its node, or else that of its zone. A zone with observers is meant to keep its clients instead, which
+//! takes a node behind each address. So an ensemble with observers publishes only two: the first address, and a fourth that
+//! combines the other two. Both strings always work, because applications keep copies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use super::build::{ConnectStrings, SECURE_CLIENT, client_ports};
 use super::certificates::{SecretState, covers};
@@ -33,13 +35,29 @@ struct Node<'a> {
 }
 
 /// Returns the pods whose labels must change, with their addresses.
-pub(super) fn relabelled(observed: &Observed) -> BTreeMap<&str, Addresses> {
-    let nodes = assign(nodes(observed));
+pub(super) fn relabelled<'a>(
+    ensemble: &ValidatedEnsemble,
+    observed: &'a Observed,
+) -> BTreeMap<&'a str, Addresses> {
+    let scheduled =
+        |pods: &BTreeMap<u8, ServerPod>| pods.values().filter(|pod| pod.node.is_some()).count();
+    let awaited_voters = usize::from(ensemble.replicas).saturating_sub(scheduled(&observed.voters));
+    let awaits_observer = ensemble.observers.groups.iter().any(|group| {
+        let found = observed.observers.get(&group.zone);
+        found.map_or(0, |found| scheduled(&found.pods)) < usize::from(group.replicas)
+    });
+    let is_complete = awaited_voters == 0 && !awaits_observer;
+    let mut nodes = nodes(observed);
+    // No other node could take over, and an address without servers would delay clients.
+    let is_alone = matches!(nodes[..], [only] if is_complete || only.address.is_none());
+    assign_new(ensemble, &mut nodes, awaited_voters);
+    if is_complete {
+        fill_empty(ensemble, &mut nodes);
+    }
     let addresses_of = |name: &str| -> Addresses {
         let node = nodes.iter().find(|node| node.name == name);
         match node.and_then(|node| node.address) {
-            // No other node could take over, and an address without servers would delay clients.
-            _ if nodes.len() == 1 => (0..=COMBINED).collect(),
+            _ if is_alone => (0..=COMBINED).collect(),
             None | Some(0) => [0].into(),
             Some(address) => [address, COMBINED].into(),
         }
@@ -72,78 +90,105 @@ fn nodes(observed: &Observed) -> Vec<Node<'_>> {
     nodes
 }
 
-/// Counts the defects of an assignment, the worse kind first: groups of nodes that are all behind the same one of the two
-/// addresses, and addresses without a node. A group is a zone or the whole ensemble.
-fn defects(nodes: &[Node<'_>]) -> (usize, usize) {
-    let (mut zones, mut all, mut used) =
-        (BTreeMap::<_, Vec<bool>>::new(), Vec::new(), BTreeSet::new());
-    for node in nodes {
-        let Some(address) = node.address else {
-            continue;
-        };
-        zones.entry(node.zone).or_default().push(address == 0);
-        all.push(address == 0);
-        used.insert(address);
+/// Returns the addresses of the published connect string.
+fn published(ensemble: &ValidatedEnsemble) -> &'static [usize] {
+    match ensemble.observers.groups.is_empty() {
+        true => &[0, 1, 2],
+        false => &[0, COMBINED],
     }
-    let is_one_sided =
-        |group: &Vec<bool>| group.len() > 1 && !(group.contains(&true) && group.contains(&false));
-    let groups = zones.into_values().chain([all]);
-    (
-        groups.filter(is_one_sided).count(),
-        ADDRESS_COUNT - used.len(),
-    )
 }
 
-/// Gives each new node an address, and then moves the newest nodes whose move removes a defect.
-fn assign(nodes: Vec<Node<'_>>) -> Vec<Node<'_>> {
-    let (mut done, new): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|n| n.address.is_some());
-    for node in new {
-        done.push(node);
-        done = best_move(&done, done.len() - 1);
+impl Node<'_> {
+    fn is_behind(&self, address: usize) -> bool {
+        (self.address).is_some_and(|own| own == address || (own != 0 && address == COMBINED))
     }
-    // Each round removes a defect, so the loop ends.
-    while let Some(better) = (0..done.len())
-        .rev()
-        .map(|index| best_move(&done, index))
-        .find(|moved| defects(moved) < defects(&done))
-    {
-        done = better;
-    }
-    done
 }
 
-/// Returns `nodes` with the best address for the one at `index`: the fewest defects, then the fewest nodes of its zone on
-/// the same side, then the fewest nodes with that address.
-fn best_move<'a>(nodes: &[Node<'a>], index: usize) -> Vec<Node<'a>> {
-    let zone = nodes.get(index).and_then(|node| node.zone);
-    let moves = (0..ADDRESS_COUNT).map(|address| {
-        let mut moved = nodes.to_vec();
-        if let Some(node) = moved.get_mut(index) {
-            node.address = Some(address);
+/// Counts the published addresses without a node.
+fn count_empty(ensemble: &ValidatedEnsemble, nodes: &[Node<'_>]) -> usize {
+    let is_empty = |address: &&usize| !nodes.iter().any(|node| node.is_behind(**address));
+    published(ensemble).iter().filter(is_empty).count()
+}
+
+/// Gives each new node an address. The first node of each zone goes first, and then the larger zones, whose loss is the
+/// most likely to cost the quorum anyway.
+fn assign_new(ensemble: &ValidatedEnsemble, nodes: &mut Vec<Node<'_>>, awaited_voters: usize) {
+    let mut new = Vec::from_iter(nodes.extract_if(.., |node| node.address.is_none()));
+    loop {
+        let in_zone =
+            |all: &[Node<'_>], node: &Node<'_>| all.iter().filter(|n| n.zone == node.zone).count();
+        let next = new.iter().enumerate().min_by_key(|(_, node)| {
+            let assigned = in_zone(nodes, node);
+            (assigned > 0, Reverse(assigned + in_zone(&new, node)))
+        });
+        let Some((index, _)) = next else { return };
+        let node = new.remove(index);
+        nodes.push(with_best_address(ensemble, nodes, node, awaited_voters));
+    }
+}
+
+/// Moves the newest nodes whose move fills an empty address.
+fn fill_empty(ensemble: &ValidatedEnsemble, nodes: &mut Vec<Node<'_>>) {
+    for index in (0..nodes.len()).rev() {
+        let mut moved = nodes.clone();
+        let node = moved.remove(index);
+        moved.push(with_best_address(ensemble, &moved, node, 0));
+        if count_empty(ensemble, &moved) < count_empty(ensemble, nodes) {
+            *nodes = moved;
         }
-        let is_beside = |n: &&Node<'_>| n.zone == zone && (n.address == Some(0)) == (address == 0);
-        let beside = moved.iter().filter(is_beside).count();
-        let sharing = moved.iter().filter(|n| n.address == Some(address)).count();
-        ((defects(&moved), beside, sharing), moved)
-    });
-    moves
-        .min_by_key(|(cost, _)| *cost)
-        .map(|(_, moved)| moved)
-        .unwrap_or_default()
+    }
+}
+
+/// Returns `node` with the address that leaves the fewest addresses empty once the awaited voters run, then that suits
+/// its zone best, and then that has the fewest nodes.
+fn with_best_address<'a>(
+    ensemble: &ValidatedEnsemble,
+    others: &[Node<'a>],
+    node: Node<'a>,
+    awaited_voters: usize,
+) -> Node<'a> {
+    let has_observers =
+        (ensemble.observers.groups.iter()).any(|group| Some(group.zone.as_str()) == node.zone);
+    let neighbours =
+        || (others.iter()).filter(|other| node.zone.is_some() && other.zone == node.zone);
+    let cost = |address: &usize| {
+        let placed = Node {
+            address: Some(*address),
+            ..node
+        };
+        let empty = count_empty(ensemble, &[others, &[placed]].concat());
+        let in_zone = match has_observers {
+            true => neighbours()
+                .filter(|n| n.is_behind(0) == (*address == 0))
+                .count(),
+            false => usize::from(!neighbours().any(|n| n.is_behind(*address))),
+        };
+        let sharing = others.iter().filter(|n| n.is_behind(*address)).count();
+        (empty.saturating_sub(awaited_voters), in_zone, sharing)
+    };
+    let address = (0..ADDRESS_COUNT).min_by_key(cost);
+    Node { address, ..node }
 }
 
 /// Explains why the connect string leads clients out of `zone`, if it does.
 pub(super) fn remote_clients(observed: &Observed, zone: &str) -> Option<String> {
     let nodes = nodes(observed);
     let in_zone = Vec::from_iter(nodes.iter().filter(|node| node.zone == Some(zone)));
-    let effect = match in_zone[..] {
+    let is_served =
+        |address| (in_zone.iter()).any(|node| node.address.is_none() || node.is_behind(address));
+    let more = "the zone needs two schedulable nodes and two observers";
+    let (effect, remedy) = match in_zone[..] {
         _ if in_zone.len() == nodes.len() => return None,
-        [] => "no server runs in this zone, so all of its clients connect to other zones",
-        [_] => "this zone's servers are on one node, so half of its clients connect to other zones",
-        _ => return None,
+        [] => ("no server runs in this zone, so all", more),
+        [_] => ("this zone's servers are on one node, so half", more),
+        _ if is_served(0) && is_served(COMBINED) => return None,
+        _ => (
+            "this zone's nodes are behind the same address, so half",
+            "drain one of its nodes, and uncordon it again",
+        ),
     };
     Some(format!(
-        "{effect}; to keep them, the zone needs two schedulable nodes and two observers"
+        "{effect} of its clients connect to other zones; to keep them, {remedy}"
     ))
 }
 
@@ -174,8 +219,7 @@ pub(super) fn connect_strings(
     );
     three.truncate(ADDRESS_COUNT);
     three.retain(|name| !observed.foreign.contains(&format!("Service {name}")));
-    let is_large =
-        usize::from(ensemble.replicas) > ADDRESS_COUNT || !ensemble.observers.groups.is_empty();
+    let has_two = published(ensemble).contains(&COMBINED);
     let exists = |services: &Vec<String>| {
         !services.is_empty()
             && services
@@ -184,7 +228,7 @@ pub(super) fn connect_strings(
     };
     let hosts_of =
         |services: Vec<String>| Vec::from_iter(services.iter().map(|s| ensemble.service_host(s)));
-    let choices = is_large.then_some(two).into_iter().chain([three]);
+    let choices = has_two.then_some(two).into_iter().chain([three]);
     let choices: Vec<Vec<String>> = choices.filter(exists).map(hosts_of).collect();
     let is_certified =
         |hosts: &&Vec<String>| match observed.certificates.as_ref().map(|seen| &seen.leaf) {

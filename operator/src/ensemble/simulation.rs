@@ -10,6 +10,7 @@ mod api_errors;
 mod crashes;
 mod credentials;
 mod failpoint_coverage;
+mod fleet;
 pub(super) mod harness;
 mod hung_calls;
 mod leader_changes;

@@ -27,6 +27,7 @@ use super::routing;
 use super::validate::ValidatedEnsemble;
 use super::validate::tls::TlsSpec;
 use crate::error::{ApiResultExt, ReconcileError};
+use crate::members::printable;
 
 /// Returns the previous status updated with the decisions that must be persisted before the plan is executed: ids,
 /// bootstrap state, membership, peer TLS phase, recovery, migration and fencing.
@@ -152,6 +153,7 @@ pub fn compose(
     });
     ZkEnsembleStatus {
         observed_generation: ensemble.generation,
+        version: versions(observed).or_else(|| persisted?.version.clone()),
         conditions: conditions(persisted, &planned, ensemble.generation, now),
         operation: operation(persisted, plan, now),
         backup: backup::backup_status(
@@ -179,6 +181,15 @@ pub fn compose(
         ),
         ..persisted.cloned().unwrap_or_default()
     }
+}
+
+/// Lists the releases that the servers report; `None` if none answers.
+fn versions(observed: &Observed) -> Option<String> {
+    let reports = observed
+        .servers()
+        .filter_map(|(_, pod)| pod.report.as_ref());
+    let versions = BTreeSet::from_iter(reports.map(|report| report.version.as_str()));
+    (!versions.is_empty()).then(|| printable(&Vec::from_iter(versions).join(",")))
 }
 
 /// Returns the name of the leader's pod, or its host if it runs outside this site.
@@ -291,6 +302,7 @@ pub fn compose_terminating(object: &ZkEnsemble, now: Timestamp) -> ZkEnsembleSta
         conditions: conditions(previous, &planned, object.metadata.generation, now),
         leader: None,
         operation: None,
+        upgrade: None,
         ..previous.cloned().unwrap_or_default()
     }
 }

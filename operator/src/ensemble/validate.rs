@@ -18,6 +18,7 @@ pub mod permission;
 pub mod pods;
 pub mod site;
 pub mod tls;
+pub mod upgrade_rules;
 pub mod volumes;
 pub mod windows;
 
@@ -47,6 +48,7 @@ use self::peer_trust::Signer;
 use self::pods::PodRules;
 use self::site::SiteSpec;
 use self::tls::TlsSpec;
+use self::upgrade_rules::UpgradeRules;
 use self::volumes::VolumeSpec;
 pub(super) use self::volumes::{DATA_VOLUME, LOG_VOLUME};
 use self::windows::UpdateSchedule;
@@ -78,6 +80,8 @@ pub struct OperatorSettings {
     pub key: OperatorKey,
     /// Server image for ensembles that do not set `spec.image`.
     pub server_image: String,
+    /// The rules by which ensembles get a new `server_image`.
+    pub upgrade: UpgradeRules,
     /// DNS domain of the cluster.
     pub cluster_domain: String,
     /// The namespace in which the operator runs.
@@ -102,7 +106,7 @@ pub struct ValidatedEnsemble {
     /// The ensemble's unique id, which servers store on disk. Taken from the status, or initially from the object's
     /// UID.
     pub ensemble_id: String,
-    /// Container image of the servers.
+    /// Container image of the servers. `upgrade.rs` replaces the default one until it is the ensemble's turn.
     pub image: String,
     /// Digest of the operator's credential, which servers use to authenticate it (`quorate.operatorDigest`).
     pub operator_digest: String,

@@ -115,8 +115,8 @@ pub struct MemberReport {
     pub leader_changes: Vec<LeaderChangePage>,
     /// Whether new sessions get secret passwords. Servers of 0.4.0 do not report it.
     pub protects_sessions: Option<bool>,
-    /// Whether the server is of the release before this operator's.
-    pub is_previous_release: bool,
+    /// The server's release. The text is not sanitized.
+    pub version: String,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -154,7 +154,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
             capacity: Some(page.capacity),
             protects_sessions: page.protects_sessions,
-            is_previous_release: is_previous_release(&page.version),
+            version: page.version,
             leader_changes: page.leader_changes.unwrap_or_default(),
             migration: page.migration,
             config: ReportedConfig {
@@ -175,6 +175,11 @@ impl MemberReport {
     pub fn own_id(&self) -> u8 {
         let migration = self.migration.as_ref();
         migration.map_or(self.server_id, |migration| migration.server_id)
+    }
+
+    /// Whether the server is of the release before this operator's.
+    pub fn is_previous_release(&self) -> bool {
+        is_previous_release(&self.version)
     }
 
     /// Whether the server claims to lead, or runs standalone.

@@ -73,6 +73,13 @@ impl TenantCollector {
             .insert(tenant.to_owned(), (labels.map(str::to_owned), gauges));
     }
 
+    /// Reports a tenant that has series as not ready.
+    pub(crate) fn mark_unready(&self, tenant: &str) {
+        if let Some((_, gauges)) = self.lock().get_mut(tenant) {
+            gauges.is_ready = false;
+        }
+    }
+
     pub(crate) fn forget(&self, tenant: &str) {
         self.lock().remove(tenant);
     }

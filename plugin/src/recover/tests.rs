@@ -228,11 +228,7 @@ fn standby_promotion_is_refused_if_the_ensemble_still_serves_or_no_local_server_
     let lost = || standby().primary_lost();
     for (made, survey, part) in [
         (standby(), None, "server 2 of site east is the leader"),
-        (
-            standby(),
-            None,
-            r#"-p '{"spec":{"site":{"role":"Voter"}}}'"#,
-        ),
+        (standby(), None, "set spec.site.role to Voter here"),
         (
             lost().site_server(1, "InSync"),
             None,

@@ -5,12 +5,15 @@ use quorate_admin::Zxid;
 use quorate_admin::capacity::{CapacityPage, Usage};
 use serde_json::json;
 
-use super::draw;
+use super::{draw, draw_all};
 use crate::view::fixtures::{EnsembleFixture, healthy, standby};
 
 fn check(name: &str, made: &EnsembleFixture, width: Option<usize>) {
-    let styled = draw(&made.view(), width);
-    let drawn = anstream::adapter::strip_str(&styled).to_string();
+    compare(name, &draw(&made.view(), width), width);
+}
+
+fn compare(name: &str, styled: &str, width: Option<usize>) {
+    let drawn = anstream::adapter::strip_str(styled).to_string();
     if let Some(width) = width {
         for line in drawn.lines() {
             assert!(
@@ -33,6 +36,46 @@ fn check(name: &str, made: &EnsembleFixture, width: Option<usize>) {
 #[test]
 fn status_output_of_a_healthy_ensemble_matches_the_golden_file() {
     check("healthy", &healthy(), None);
+}
+
+#[test]
+fn fleet_has_one_line_for_each_ensemble_with_problems_first() {
+    let waits = "the upgrade has stopped, because the image has failed in d/orders";
+    let crashing = healthy().crashing(3, "exec format error");
+    let rolling = healthy().condition(
+        "Ready",
+        "False",
+        "RollingOut",
+        "2 of 3 voters still run with the old spec",
+    );
+    let ensembles = [
+        (healthy(), "Done", ""),
+        (healthy(), "Waiting", waits),
+        (rolling, "Rolling", ""),
+        (
+            crashing.condition(
+                "Degraded",
+                "True",
+                "VoterCrashing",
+                "orders-voter-2 crashes",
+            ),
+            "Failed",
+            "it fails",
+        ),
+        (healthy().unresponsive(&[3]), "Done", ""),
+        (healthy().unresponsive(&[1, 2, 3]), "Done", ""),
+    ];
+    let views = Vec::from_iter(('a'..).zip(ensembles).map(
+        |(namespace, (made, state, message))| {
+            let mut view = made.view();
+            (view.namespace, view.version) = (namespace.to_string(), Some("0.5.0".to_owned()));
+            view.upgrade =
+                serde_json::from_value(json!({"image": "i", "state": state, "message": message}))
+                    .unwrap();
+            view
+        },
+    ));
+    compare("fleet", &draw_all(&views, Some(110)), Some(110));
 }
 
 #[test]

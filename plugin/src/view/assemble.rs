@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use quorate_admin::status::BlockerPage;
 use quorate_admin::{History, Role as ReportedRole};
-use quorate_crd::{Member as OnRecord, MemberRole, MemberState, ZkEnsemble};
+use quorate_crd::{Member as OnRecord, MemberRole, MemberState, Upgrade, ZkEnsemble};
 
 use super::{Backup, Condition, Counts, Lag, Member, OperationSummary, Role, Site, View};
 use crate::names::{ParsedPodName, PodNameParser};
@@ -126,6 +126,12 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
             url: sanitize(&backup.url),
             archived_until: backup.archived_until.map(|time| time.0.to_string()),
             proven_at: backup.proven_at.map(|time| time.0.to_string()),
+        }),
+        version: status.version.as_deref().map(sanitize),
+        upgrade: status.upgrade.map(|upgrade| Upgrade {
+            image: sanitize(&upgrade.image),
+            state: upgrade.state,
+            message: sanitize(&upgrade.message),
         }),
         operation: status.operation.map(|operation| OperationSummary {
             kind: sanitize(&operation.kind),

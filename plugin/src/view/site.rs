@@ -82,10 +82,3 @@ impl Site {
         }
     }
 }
-
-/// Returns the command that sets `site.role` of the ensemble `name`.
-#[must_use]
-pub fn set_role_command(name: &str, namespace: &str, role: SiteRole) -> String {
-    let patch = serde_json::json!({ "spec": { "site": { "role": role } } });
-    format!("kubectl patch zke {name} -n {namespace} --type merge -p '{patch}'")
-}

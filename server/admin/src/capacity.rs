@@ -4,6 +4,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The memory of a server without data, and of its smallest queues.
+const BASE_BYTES: u64 = 32 << 20;
+
+/// Returns the most memory that the data may take under this memory limit.
+#[must_use]
+pub fn data_share(limit: u64) -> u64 {
+    (limit / 4 * 3).saturating_sub(BASE_BYTES).max(limit / 4)
+}
+
 /// The size of a server's data beside its limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -8,15 +8,15 @@ use kube::runtime::controller::{Action, Config, Controller, Error};
 use kube::runtime::watcher;
 use quorate_crd::ZkEnsemble;
 
+use super::schedule::Schedule;
 use super::{IDLE, Runs, step};
 use crate::ensemble::context::Context;
-use crate::ensemble::schedule::Schedule;
 use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::scope::api;
 
 /// Number of ensembles in each watched namespace that take a round at once.
-const CONCURRENCY: u16 = 8;
+const CONCURRENCY: u16 = 64;
 
 struct State<M> {
     context: Arc<Context<M>>,
@@ -64,7 +64,7 @@ async fn run_one<M: Members>(
         state.schedule.take(&key);
         return Ok(Action::await_change());
     }
-    if let Some(delay) = state.schedule.remaining(&key, |_| true) {
+    if let Some(delay) = state.schedule.remaining(&key) {
         return Ok(Action::requeue(delay));
     }
     let mut runs = state.schedule.take(&key).unwrap_or_default();

@@ -120,9 +120,9 @@ pub fn voter_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     selector_labels(ensemble, Role::Voter, None)
 }
 
-/// Returns the label selector for the voters' pods and PersistentVolumeClaims.
-pub fn voter_selector(ensemble: &ValidatedEnsemble) -> String {
-    query(&voter_labels(ensemble))
+/// Returns the label selector for the pods and PersistentVolumeClaims of all servers.
+pub fn servers_selector(ensemble: &ValidatedEnsemble) -> String {
+    query(&all_servers(ensemble))
 }
 
 /// Returns the label selector for the observers' pods in all zones.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use quorate_admin::tenant::TenantRequest;
 use zk_wire::Zxid;
 
 use crate::ensemble::build::FileSettings;
@@ -19,7 +21,7 @@ const MISSING_EXPIRY_S: i64 = 60;
 /// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
 /// skip redundant writes. After an operator restart every object is applied once more, and every ongoing API rejection
 /// and server incident (such as a crash) is reported once more.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct ReconcileCache {
     entries: Mutex<BTreeMap<String, Entry>>,
     /// For each missing pod, the first and the latest time at which it was observed missing.
@@ -34,6 +36,19 @@ pub struct ReconcileCache {
     commits: Mutex<BTreeMap<String, CommitHistory>>,
     /// The address of the leader of each ensemble that is at rest, by `namespace/name`.
     resting_leaders: Mutex<BTreeMap<String, IpAddr>>,
+    /// The tenants that needed no change when their Secrets were last read, by `namespace/name`.
+    tenants: Mutex<BTreeMap<String, VerifiedTenant>>,
+}
+
+/// The inputs and the request of a reconcile that found a tenant as its spec asks.
+#[derive(Clone)]
+pub(in crate::ensemble) struct VerifiedTenant {
+    pub(in crate::ensemble) at: Timestamp,
+    pub(in crate::ensemble) request: TenantRequest,
+    /// The Secret that the application reads.
+    pub(in crate::ensemble) published: Option<Secret>,
+    /// The Secret with the valid passwords.
+    pub(in crate::ensemble) passwords: Option<Secret>,
 }
 
 /// The ongoing problems and recent leader changes of one ensemble that have already been reported.
@@ -130,6 +145,16 @@ impl ReconcileCache {
     /// Returns the leader of each ensemble that is at rest, by `namespace/name`.
     pub(in crate::ensemble) fn resting_leaders(&self) -> BTreeMap<String, IpAddr> {
         lock(&self.resting_leaders).clone()
+    }
+
+    /// Records the last verification of the tenant `key`.
+    pub(in crate::ensemble) fn record_tenant(&self, key: String, verified: VerifiedTenant) {
+        lock(&self.tenants).insert(key, verified);
+    }
+
+    /// Removes and returns the last verification of the tenant `key`.
+    pub(in crate::ensemble) fn take_tenant(&self, key: &str) -> Option<VerifiedTenant> {
+        lock(&self.tenants).remove(key)
     }
 
     /// Records the files of the ensemble `home`. Those of outdated pods cannot be derived from the spec.

@@ -10,6 +10,7 @@ use crate::ensemble::build::ADDRESS_LABELS;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::rejection::{POD_LABELS, Rejection};
 use crate::ensemble::routing;
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::ReconcileError;
 
 /// Patches the pods whose addresses change, until the API server rejects one.
@@ -19,11 +20,11 @@ use crate::error::ReconcileError;
 /// Fails if the API server is unavailable.
 pub(super) async fn label_pods(
     client: &Client,
-    namespace: &str,
+    ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Result<Option<Rejection>, ReconcileError> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    for (pod, addresses) in routing::relabelled(observed) {
+    let api: Api<Pod> = Api::namespaced(client.clone(), &ensemble.namespace);
+    for (pod, addresses) in routing::relabelled(ensemble, observed) {
         let label = |(index, key): (usize, &str)| {
             let value = addresses.contains(&index).then_some("true");
             (key.to_owned(), json!(value))

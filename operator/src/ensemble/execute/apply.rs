@@ -24,7 +24,7 @@ use crate::ensemble::build::{
     self, DesiredObjects, FIELD_MANAGER, Pins, export_resource, fingerprint_of,
 };
 use crate::ensemble::context::{Context, ReconcileCache};
-use crate::ensemble::observe::{Observed, Prunable, PrunableKind, zones_of};
+use crate::ensemble::observe::{Observed, Prunable, PrunableKind, ServerSet, zones_of};
 use crate::ensemble::persist::PersistedPlan;
 use crate::ensemble::plan::protected_sets;
 use crate::ensemble::rejection::Rejection;
@@ -45,7 +45,7 @@ pub(super) async fn apply_and_prune<M: Members>(
     let protected = protected_sets(observed);
     let mut wanted = desired_objects(persisted, pins);
     (wanted.observers).retain(|set| !protected.contains(set.name_any().as_str()));
-    let unlabelled = addresses::label_pods(client, namespace, observed).await?;
+    let unlabelled = addresses::label_pods(client, ensemble, observed).await?;
     if unlabelled.is_some() {
         // The Services might select no pod, and their connect string is published as soon as they exist.
         wanted.addresses.clear();
@@ -116,6 +116,9 @@ fn desired_objects(persisted: &PersistedPlan<'_>, pins: &Pins) -> DesiredObjects
             service.spec.get_or_insert_default().selector = Some(build::voter_labels(ensemble));
         }
     }
+    if let Some((set, found)) = wanted.backup.as_mut().zip(observed.backup.set.as_ref()) {
+        keep_claim_templates(set, found);
+    }
     let strings = routing::connect_strings(ensemble, observed);
     wanted.connect = strings.map(|strings| build::connect_map(ensemble, strings));
     if plan.is_stopped {
@@ -125,6 +128,28 @@ fn desired_objects(persisted: &PersistedPlan<'_>, pins: &Pins) -> DesiredObjects
         }
     }
     wanted
+}
+
+/// Gives the claim templates of `set` the sizes and classes of the existing StatefulSet, because they are immutable.
+fn keep_claim_templates(set: &mut StatefulSet, found: &ServerSet) {
+    let templates = set
+        .spec
+        .iter_mut()
+        .flat_map(|spec| &mut spec.volume_claim_templates);
+    for claim in templates.flatten() {
+        let (name, spec) = (claim.name_any(), claim.spec.get_or_insert_default());
+        spec.storage_class_name = found.claim_classes.get(&name).cloned();
+        let requests = spec
+            .resources
+            .get_or_insert_default()
+            .requests
+            .get_or_insert_default();
+        requests.extend(
+            found
+                .size_of(&name)
+                .map(|size| ("storage".to_owned(), size.quantity().clone())),
+        );
+    }
 }
 
 /// Applies all objects that differ from the desired state, starting with those that pods depend on. A rejected object

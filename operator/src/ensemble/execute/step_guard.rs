@@ -1,4 +1,4 @@
-//! Postpones the plan's step for reasons that the planner cannot see: rejected writes, and other ensembles' rollouts.
+//! Postpones the plan's step for reasons that the planner cannot see: rejected writes and dry runs.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
@@ -13,8 +13,8 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::ReconcileError;
 use crate::members::Members;
 
-/// Executes the plan's step, unless a write that the API server rejected makes it unsafe, another ensemble's rollout
-/// goes first, the pod to restart could not be recreated, or the sites' lease cannot be acquired.
+/// Executes the plan's step, unless a write that the API server rejected makes it unsafe, the pod to restart could
+/// not be recreated, or the sites' lease cannot be acquired.
 pub(super) async fn try_step<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,
@@ -65,8 +65,7 @@ pub(super) async fn postponing_pins<'a, M: Members>(
     Ok((!goes_ahead).then_some(pins))
 }
 
-/// Acquires the rollout permit and dry-runs the pod of a restart, from `template` or else from its StatefulSet's.
-/// Records a refusal in `outcome`.
+/// Dry-runs the pod of a restart, from `template` or else from its StatefulSet's. Records a refusal in `outcome`.
 async fn is_admitted<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
@@ -74,12 +73,6 @@ async fn is_admitted<M: Members>(
     template: Option<PodTemplateSpec>,
     outcome: &mut Outcome,
 ) -> Result<bool, ReconcileError> {
-    let gate = &context.rollout_gate;
-    gate.find_rollouts(&context.client, step).await?;
-    if let Err(holder) = gate.try_acquire(ensemble, step) {
-        outcome.waiting_for = Some(holder);
-        return Ok(false);
-    }
     let Step::Restart { pod, .. } = step else {
         return Ok(true);
     };
@@ -98,7 +91,6 @@ async fn is_admitted<M: Members>(
     let Some(rejection) = Box::pin(tried).await? else {
         return Ok(true);
     };
-    gate.release(ensemble);
     outcome.rejections.push(rejection);
     Ok(false)
 }

@@ -28,14 +28,20 @@ const WATCH: Duration = Duration::from_millis(10);
 /// A tower service that connects one operator's Kubernetes client to the fake API server.
 #[derive(Clone)]
 struct FakeApiService {
-    world: World,
+    /// The world of each namespace. The first one has all other objects.
+    worlds: Vec<World>,
     caller: String,
 }
 
 /// Builds a client for the fake API server. As in the real operator, the failpoint layer wraps the retry layer.
 pub(crate) fn client(world: &World, caller: &str, failpoints: &Failpoints) -> Client {
+    fleet_client(std::slice::from_ref(world), caller, failpoints)
+}
+
+/// Builds a client for an API server that has the namespaces of all `worlds`.
+pub(crate) fn fleet_client(worlds: &[World], caller: &str, failpoints: &Failpoints) -> Client {
     let way = FakeApiService {
-        world: world.clone(),
+        worlds: worlds.to_vec(),
         caller: caller.to_owned(),
     };
     let retried = RetryLayer::new(RetryPolicy::server_retry()).layer(way);
@@ -81,7 +87,15 @@ impl FakeApiService {
         query: &str,
         body: Value,
     ) -> Result<Reply, BoxError> {
-        self.world.with(|cluster, zab| {
+        if target.verb == "list" && target.namespace.is_none() && self.worlds.len() > 1 {
+            let lists =
+                (self.worlds.iter()).map(|world| world.cluster().store.list(&target.resource));
+            return Ok(Reply::List(lists.flatten().collect()));
+        }
+        let mut worlds = self.worlds.iter();
+        let world =
+            worlds.find(|world| Some(&world.cluster().namespace) == target.namespace.as_ref());
+        world.unwrap_or(&self.worlds[0]).with(|cluster, zab| {
             let fate = cluster
                 .api_faults
                 .as_mut()

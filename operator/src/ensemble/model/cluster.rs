@@ -38,6 +38,10 @@ pub(crate) struct Cluster {
     pub(crate) namespace: String,
     /// Name of the `ZkEnsemble`.
     pub(crate) name: String,
+    /// The third octet of the pods' addresses, which tells the ensembles of a fleet apart.
+    pub(super) subnet: u8,
+    /// The number of the operator's calls to servers that got no answer; `None` unless all its packets are dropped.
+    pub(crate) dropped_calls: Option<u64>,
     pub(crate) store: Store,
     /// The pods that the kubelets know, by name.
     pub(crate) pods: BTreeMap<String, Pod>,
@@ -76,10 +80,16 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Creates a cluster with a new `ZkEnsemble` that no operator has reconciled yet.
     pub(crate) fn new(replicas: i32) -> Self {
+        Self::in_namespace(NAMESPACE, 0, replicas)
+    }
+
+    /// Like `new`, for one of several namespaces that share an operator.
+    pub(crate) fn in_namespace(namespace: &str, subnet: u8, replicas: i32) -> Self {
         let mut object = crate::fixtures::ensemble(replicas);
         object.status = None;
         let mut cluster = Self {
-            namespace: NAMESPACE.to_owned(),
+            namespace: namespace.to_owned(),
+            subnet,
             name: NAME.to_owned(),
             take_settings: true,
             ..Self::default()
@@ -246,15 +256,14 @@ impl Cluster {
             && self.has_nothing_to_prune(voters, backups)
     }
 
-    /// Whether each voter's volume and the StatefulSet's claim template have at least the desired size.
+    /// Whether the volumes of the voters and the backup pod, and the StatefulSet's claim template have at least the desired size.
     fn has_room(&self, zab: &Zab) -> bool {
         let wanted = gib(text(self.ensemble(), "/spec/voters/storage/size"));
         let set = self.store.get("statefulsets", &self.voter_set());
-        let mut claims = zab
-            .config()
-            .voters
-            .into_iter()
-            .map(|id| self.store.get(CLAIMS, &self.claim_of(id)));
+        let (backup, backup_id) = self.backup_pod();
+        let mut claims = (zab.config().voters.into_iter().map(|id| self.claim_of(id)))
+            .chain(backup_id.map(|_| format!("data-{backup}")))
+            .map(|name| self.store.get(CLAIMS, &name));
         set.is_some_and(|set| requested_gib(&set["spec"]["volumeClaimTemplates"][0]) >= wanted)
             && claims.all(|claim| {
                 claim.is_some_and(|claim| gib(text(claim, "/status/capacity/storage")) >= wanted)

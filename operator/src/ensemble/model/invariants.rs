@@ -138,6 +138,7 @@ impl Cluster {
                 self.check_status(zab, &before["status"], &after["status"])
             }
             ("statefulsets", _) if !is_deletion => self.check_set(zab, before, after),
+            ("statefulsets", _) => self.check_backup_set_deletion(zab, after),
             ("pods", _) if is_deletion => self.check_restart(zab, after),
             (CLAIMS, _) if is_deletion => {
                 self.check_claim_deletion(zab, after);
@@ -205,6 +206,23 @@ impl Cluster {
                 zab.journal
                     .fail(format!("the pod of voter {id} is scaled away"));
             }
+        }
+    }
+
+    /// Checks that the backup pod loses a bound volume only with `spec.backup`, or for a requested change of class.
+    fn check_backup_set_deletion(&self, zab: &mut Zab, set: &Object) {
+        let (pod, _) = self.backup_pod();
+        let claim = self.store.object(CLAIMS, &format!("data-{pod}"));
+        let is_bound =
+            claim.is_some_and(|claim| !claim["status"].is_null() && !claim.is_terminating());
+        let is_wanted = tap::planned().is_some_and(|planned| {
+            let policy = planned.ensemble.volumes.when_class_changed;
+            planned.ensemble.backup.is_some() && policy != Some(quorate_crd::Retention::Delete)
+        });
+        if set.name() == split_ordinal(&pod).0 && is_bound && is_wanted && !tap::was_paused() {
+            zab.journal.fail(format!(
+                "{pod} loses its volume, which leaves a gap in the backup"
+            ));
         }
     }
 

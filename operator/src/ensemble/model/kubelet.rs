@@ -76,7 +76,7 @@ impl Pod {
         !self.is_observer && (OLD_BASE..OLD_BASE + VOTER_ID_MAX).contains(&self.server_id)
     }
 
-    fn status(&self, ready_changed: &Value) -> Value {
+    fn status(&self, subnet: u8, ready_changed: &Value) -> Value {
         let mut container = match &self.container {
             Container::Creating => {
                 json!({"restartCount": 0, "state": {"waiting": {"reason": "ContainerCreating"}}})
@@ -91,7 +91,7 @@ impl Pod {
         container["name"] = json!("quorate");
         let ready = if self.is_ready { "True" } else { "False" };
         json!({
-            "podIP": (self.container != Container::Creating).then(|| format!("10.0.0.{}", self.server_id)),
+            "podIP": (self.container != Container::Creating).then(|| format!("10.0.{subnet}.{}", self.server_id)),
             "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": ready_changed}],
             "containerStatuses": [container],
         })
@@ -238,8 +238,11 @@ impl Cluster {
             let is_first = pod.reported.replace(pod.container.clone()).is_none();
             self.store.change("pods", name, |object| {
                 object["status"] = match is_first || pod.is_ready != was_ready {
-                    true => pod.status(&json!(Time(clock()))),
-                    false => pod.status(&object["status"]["conditions"][0]["lastTransitionTime"]),
+                    true => pod.status(self.subnet, &json!(Time(clock()))),
+                    false => pod.status(
+                        self.subnet,
+                        &object["status"]["conditions"][0]["lastTransitionTime"],
+                    ),
                 };
             });
         }

@@ -23,7 +23,8 @@ pub(crate) const NOT_AUTHORIZED: &str = "the operator is not authorized";
 
 /// One operator's client for the simulated servers.
 pub(crate) struct FakeMembers {
-    pub(crate) world: World,
+    /// The world of each ensemble, in the order of their subnets.
+    pub(crate) worlds: Vec<World>,
     pub(crate) caller: String,
 }
 
@@ -40,6 +41,15 @@ fn down() -> MemberCallError {
 }
 
 impl Cluster {
+    /// Fails if the operator's packets to the servers are dropped, and counts the call.
+    fn reach(&mut self) -> Result<(), MemberCallError> {
+        let Some(calls) = &mut self.dropped_calls else {
+            return Ok(());
+        };
+        *calls += 1;
+        Err(down())
+    }
+
     /// Whether a server accepts one of the passwords in the operator's `credential`.
     pub(crate) fn knows(&self, id: u8, credential: &Credential) -> bool {
         let digest = self
@@ -71,6 +81,14 @@ fn moved_vote(plan: &Plan) -> Option<u8> {
 }
 
 impl FakeMembers {
+    /// Returns the world of a fake pod IP, whose third octet is the subnet.
+    fn world(&self, ip: IpAddr) -> &World {
+        match ip {
+            IpAddr::V4(ip) if self.worlds.len() > 1 => &self.worlds[usize::from(ip.octets()[2])],
+            IpAddr::V4(_) | IpAddr::V6(_) => &self.worlds[0],
+        }
+    }
+
     /// Authenticates to the server at `ip`, and lets it execute `request`.
     async fn command<T>(
         &self,
@@ -78,8 +96,9 @@ impl FakeMembers {
         request: impl FnOnce(&mut Cluster, &mut Zab, u8) -> Result<T, String>,
     ) -> Result<T, MemberCommandError> {
         tap::before_call(call).await;
-        self.world.with(|cluster, zab| {
+        self.world(ip).with(|cluster, zab| {
             let id = id_of(ip);
+            cluster.reach()?;
             cluster.report(zab, id).ok_or_else(down)?;
             if !cluster.knows(id, credential) {
                 zab.journal.record(format!("{NOT_AUTHORIZED} at {id}"));
@@ -95,7 +114,8 @@ impl FakeMembers {
 impl Members for FakeMembers {
     async fn fetch_status(&self, ip: IpAddr) -> Result<MemberReport, MemberCallError> {
         tap::before_call("ask-server").await;
-        self.world.with(|cluster, zab| {
+        self.world(ip).with(|cluster, zab| {
+            cluster.reach()?;
             let is_silent = cluster.silent_percent > 0 && zab.dice.percent(cluster.silent_percent);
             let report = cluster.report(zab, id_of(ip)).filter(|_| !is_silent);
             let report = report.ok_or_else(down)?;
@@ -126,7 +146,7 @@ impl Members for FakeMembers {
     }
 
     async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
-        self.world
+        self.world(ip)
             .with(|cluster, zab| cluster.backup_report(zab, id_of(ip)))
             .ok_or_else(down)
     }
@@ -134,7 +154,7 @@ impl Members for FakeMembers {
     async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
         tap::before_call("ask-old-server").await;
         let page = self
-            .world
+            .world(address.ip())
             .zab()
             .status(id_of(address.ip()))
             .ok_or_else(down)?;

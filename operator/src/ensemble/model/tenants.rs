@@ -19,7 +19,6 @@ use zk_wire::tenant::{
     PasswordEntry, RecordedRoot, SESSION_KEY_PATH, SessionKey, login_path, root_record_path,
 };
 
-use super::NAMESPACE;
 use super::cluster::Cluster;
 use super::store::{items, text};
 use super::zab::Zab;
@@ -274,6 +273,7 @@ impl Tenants {
             .iter()
             .filter_map(|name| name.as_str());
         self.namespaces.extend(namespaces.map(str::to_owned));
+        self.namespaces.insert(cluster.namespace.clone());
         for consent in items(&rules["adopt"]) {
             self.adopted.insert((
                 text(consent, "/tenant").to_owned(),
@@ -310,7 +310,7 @@ impl Tenants {
         let (namespace, _) = tenant.split_once('/').unwrap();
         if self.released.contains(tenant) {
             Err(format!("{tenant} is provisioned after its release"))
-        } else if namespace != NAMESPACE && !self.namespaces.contains(namespace) {
+        } else if !self.namespaces.contains(namespace) {
             Err(format!(
                 "{tenant} is provisioned, but its namespace was never allowed"
             ))

@@ -10,7 +10,7 @@ use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
-use crate::ensemble::build::ensemble_selector;
+use crate::ensemble::build::{ensemble_selector, pdb};
 use crate::ensemble::quotas;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
@@ -20,24 +20,14 @@ pub(super) async fn server_sets(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Vec<StatefulSet>, ReconcileError> {
-    let api: Api<StatefulSet> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let mut sets = list::<StatefulSet>(client, ensemble, "list the StatefulSets").await?;
     let groups = ensemble.observers.groups.iter();
-    let groups = groups.map(|group| ensemble.observer_set_name(&group.zone));
-    let names: Vec<String> = groups
+    let names = (groups.map(|group| ensemble.observer_set_name(&group.zone)))
         .chain([ensemble.voter_set_name()])
-        .chain(ensemble.backup.iter().map(|_| ensemble.backup_set_name()))
-        .filter(|name| {
-            sets.iter()
-                .all(|set| set.metadata.name.as_ref() != Some(name))
-        })
-        .collect();
-    let missing = names.iter().map(|name| api.get_opt(name));
-    let others = try_join_all(missing)
-        .await
-        .api_context("get a StatefulSet")?;
-    sets.extend(others.into_iter().flatten());
-    Ok(sets)
+        .chain(ensemble.backup.iter().map(|_| ensemble.backup_set_name()));
+    let names = names.map(|name| (name, true)).collect();
+    Ok(find(client, ensemble, names, "list the StatefulSets")
+        .await?
+        .objects)
 }
 
 /// Lists the objects of kind `K` that carry the ensemble's labels.
@@ -55,66 +45,91 @@ where
     Ok(api.list(&params).await.api_context(call)?.items)
 }
 
-/// Fetches the metadata of the ensemble's ConfigMaps, PodDisruptionBudgets, Services and NetworkPolicy, keyed by "Kind
-/// name", and the whole ConfigMap with `zoo.cfg`.
-pub(super) async fn other_objects(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-) -> Result<(Vec<(String, Option<ObjectMeta>)>, Option<ConfigMap>), ReconcileError> {
-    let mut services = ensemble.service_names();
-    services.extend(ensemble.pod_service_names(ensemble.own_ids()));
-    let budgets = [ensemble.voter_set_name(), ensemble.observer_budget_name()];
-    let name = ensemble.config_name();
-    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let policy = ensemble.network_policy_name();
-    let connect = ensemble.connect_name();
-    let (connect, services, budgets, config, policy) = futures::try_join!(
-        metadata_by_name::<ConfigMap>(client, ensemble, std::slice::from_ref(&connect)),
-        metadata_by_name::<Service>(client, ensemble, &services),
-        metadata_by_name::<PodDisruptionBudget>(client, ensemble, &budgets),
-        async { maps.get_opt(&name).await.api_context("get the ConfigMap") },
-        metadata_by_name::<NetworkPolicy>(client, ensemble, std::slice::from_ref(&policy)),
-    )?;
-    let of_config = config.as_ref().map(|map| map.metadata.clone());
-    let of_config = vec![(format!("ConfigMap {name}"), of_config)];
-    Ok((
-        [of_config, connect, budgets, services, policy].concat(),
-        config,
-    ))
+/// The objects of one kind that have the ensemble's labels or a name that it needs.
+pub(super) struct Found<K> {
+    pub(super) objects: Vec<K>,
+    /// The metadata of the objects whose names the ensemble uses, keyed by "Kind name".
+    pub(super) named: Vec<(String, Option<ObjectMeta>)>,
 }
 
-/// Fetches the metadata of each named object, keyed by "Kind name". A missing object yields `None`.
-async fn metadata_by_name<K>(
+/// Lists the objects of kind `K` with the ensemble's labels. Each of the `names` says whether the ensemble needs it now,
+/// and is then fetched if the list lacks it.
+async fn find<K>(
     client: &Client,
     ensemble: &ValidatedEnsemble,
-    names: &[String],
-) -> Result<Vec<(String, Option<ObjectMeta>)>, ReconcileError>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let look = async |name: &String| {
-        let found = metadata::<K>(client, ensemble, name).await?;
-        Ok((format!("{} {name}", K::kind(&())), found))
-    };
-    try_join_all(names.iter().map(look)).await
-}
-
-async fn metadata<K>(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-    name: &str,
-) -> Result<Option<ObjectMeta>, ReconcileError>
+    names: Vec<(String, bool)>,
+    call: &'static str,
+) -> Result<Found<K>, ReconcileError>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
     let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let found = api
-        .get_metadata_opt(name)
-        .await
-        .api_context("look for an object of the ensemble")?;
-    Ok(found.map(|object| object.metadata))
+    let mut objects = list::<K>(client, ensemble, call).await?;
+    let metadata = |objects: &[K], name: &String| {
+        let object = objects.iter().find(|object| object.name_any() == *name);
+        object.map(|object| object.meta().clone())
+    };
+    let mut missing = Vec::new();
+    for (name, is_needed) in &names {
+        if *is_needed && metadata(&objects, name).is_none() {
+            missing.push(api.get_opt(name));
+        }
+    }
+    let others = try_join_all(missing).await;
+    objects.extend(
+        others
+            .api_context("look for an object of the ensemble")?
+            .into_iter()
+            .flatten(),
+    );
+    let named = names
+        .iter()
+        .map(|(name, _)| (format!("{} {name}", K::kind(&())), metadata(&objects, name)));
+    let named = named.collect();
+    Ok(Found { objects, named })
+}
+
+/// The ensemble's objects other than StatefulSets, pods, claims and Secrets.
+pub(super) struct OtherObjects {
+    pub(super) maps: Found<ConfigMap>,
+    pub(super) budgets: Found<PodDisruptionBudget>,
+    pub(super) services: Found<Service>,
+    pub(super) policies: Found<NetworkPolicy>,
+}
+
+pub(super) async fn other_objects(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+) -> Result<OtherObjects, ReconcileError> {
+    let mut services = ensemble.service_names();
+    services.extend(ensemble.pod_service_names(ensemble.own_ids()));
+    let services = services.into_iter().map(|name| (name, true)).collect();
+    let maps = vec![
+        (ensemble.config_name(), true),
+        (ensemble.connect_name(), true),
+    ];
+    let has_budget = pdb::voters_need_budget(ensemble, ensemble.recorded_voter_count());
+    let budgets = vec![
+        (ensemble.voter_set_name(), has_budget),
+        (
+            ensemble.observer_budget_name(),
+            !ensemble.observers.groups.is_empty(),
+        ),
+    ];
+    let policies = vec![(ensemble.network_policy_name(), ensemble.network.is_some())];
+    let (maps, budgets, services, policies) = futures::try_join!(
+        find(client, ensemble, maps, "list the ConfigMaps"),
+        find(client, ensemble, budgets, "list the PodDisruptionBudgets"),
+        find(client, ensemble, services, "list the Services"),
+        find(client, ensemble, policies, "list the NetworkPolicies"),
+    )?;
+    Ok(OtherObjects {
+        maps,
+        budgets,
+        services,
+        policies,
+    })
 }
 
 /// Describes the first quota that has no room for a voter's pod, even after that pod is deleted.

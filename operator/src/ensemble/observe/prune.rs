@@ -7,12 +7,15 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use quorate_crd::Retention;
 
 use super::is_owned;
 use super::pods::ServerPod;
-use super::sets::{ServerSet, claim_classes, claim_size};
+use super::sets::ServerSet;
+use super::volumes::ServerVolume;
 use crate::ensemble::build::pdb;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::volumes::VolumeSpec;
 
 /// An obsolete object that the operator should delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,8 +90,7 @@ pub(super) fn to_prune(
     };
     let mut wanted = zones;
     wanted.push(ensemble.voter_set_name());
-    let backup = ensemble.backup.iter().map(|_| ensemble.backup_set_name());
-    wanted.extend(backup.filter(|name| claim_templates_match(name, ensemble, sets)));
+    wanted.extend(ensemble.backup.iter().map(|_| ensemble.backup_set_name()));
     let mut services_wanted = ensemble.service_names();
     services_wanted.extend(ensemble.pod_service_names(voter_ids.iter().copied()));
 
@@ -130,25 +132,33 @@ pub(super) fn to_prune(
         .collect()
 }
 
-/// Whether the claim templates of the StatefulSet `name` have the voters' classes, and the spec's or the voters' larger sizes.
-/// The templates are immutable, so on a mismatch the backup server's StatefulSet is deleted and recreated. That is safe
-/// because its volume holds only a copy of the voters' data.
-fn claim_templates_match(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
-    let set_of = |name: &str| {
-        sets.iter()
-            .find(|set| set.metadata.name.as_deref() == Some(name))
+/// Returns the backup pod's StatefulSet if it must be recreated, because its claim templates are immutable. That deletes
+/// its `volumes`, and a new volume leaves a gap in the backup. So a bound one is replaced only for a requested change of
+/// class, and otherwise expanded.
+pub(super) fn replaced_backup_set(
+    ensemble: &ValidatedEnsemble,
+    of_voters: Option<&ServerSet>,
+    of_backup: Option<&ServerSet>,
+    volumes: &BTreeMap<&'static str, ServerVolume>,
+) -> Option<Prunable> {
+    let (of_voters, set) = of_voters.zip(of_backup.filter(|set| !set.terminating))?;
+    ensemble.backup.as_ref()?;
+    let has_other_class = set.claim_classes != of_voters.claim_classes;
+    let has_other_size = ensemble.volume_specs().any(|spec| {
+        let wanted = of_voters.size_of(spec.name).max(Some(&spec.size));
+        set.size_of(spec.name)
+            .is_some_and(|size| Some(size) != wanted)
+    });
+    let is_bound =
+        |spec: &VolumeSpec| (volumes.get(spec.name)).is_some_and(|volume| !volume.is_blank);
+    let is_replaced = match ensemble.volume_specs().all(is_bound) {
+        true => has_other_class && ensemble.volumes.when_class_changed == Some(Retention::Delete),
+        false => has_other_class || has_other_size,
     };
-    let classes =
-        set_of(&ensemble.voter_set_name()).map_or_else(|| ensemble.claim_classes(), claim_classes);
-    if set_of(name).is_some_and(|set| claim_classes(set) != classes) {
-        return false;
-    }
-    ensemble.volume_specs().all(|volume| {
-        let size_in = |name: &str| claim_size(set_of(name)?, volume.name);
-        size_in(name).is_none_or(|size| match size_in(&ensemble.voter_set_name()) {
-            Some(of_voters) => size == of_voters.max(volume.size.clone()),
-            None => size >= volume.size,
-        })
+    is_replaced.then(|| Prunable {
+        kind: PrunableKind::StatefulSet,
+        name: ensemble.backup_set_name(),
+        uid: set.identity.uid.clone(),
     })
 }
 
@@ -161,7 +171,7 @@ mod tests {
     use crate::ensemble::build::{ClaimSettings, ConfigHashes, Zones, build};
     use crate::ensemble::validate::observers::ObserverSpec;
     use crate::fixtures::sites::valid_new_site;
-    use crate::fixtures::{valid, valid_with_backup, valid_with_observers};
+    use crate::fixtures::{healthy, valid, valid_with_backup, valid_with_observers, volume};
     use crate::quantity::Size;
 
     #[test]
@@ -217,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn backup_stateful_set_is_pruned_when_backup_is_removed_or_its_volume_size_changes() {
+    fn backup_stateful_set_is_pruned_when_backup_is_removed() {
         let mut ensemble = valid_with_backup();
         let (members, claims) = (
             ensemble.initial_membership(),
@@ -239,11 +249,46 @@ mod tests {
             to_prune.into_iter().map(|object| object.name).collect()
         };
         assert_eq!(names(&ensemble), [] as [&str; 0]);
-        let backup = ensemble.backup.take();
+        ensemble.backup = None;
         assert_eq!(names(&ensemble), ["demo-backup"]);
-        ensemble.backup = backup;
-        ensemble.storage.size = Size::parse(&Quantity("2Gi".to_owned())).unwrap();
-        assert_eq!(names(&ensemble), ["demo-backup"]);
+    }
+
+    #[test]
+    fn bound_volume_of_the_backup_pod_is_replaced_only_for_a_requested_change_of_class() {
+        for (is_bound, size, class, policy, expected) in [
+            (true, "20Gi", None, Retention::Delete, false),
+            (true, "1Gi", Some("new"), Retention::Retain, false),
+            (true, "1Gi", Some("new"), Retention::Delete, true),
+            (false, "1Gi", None, Retention::Delete, false),
+            (false, "20Gi", None, Retention::Retain, true),
+            (false, "1Gi", Some("new"), Retention::Retain, true),
+        ] {
+            let mut ensemble = valid_with_backup();
+            let parse = |size: &str| Size::parse(&Quantity(size.to_owned())).unwrap();
+            ensemble.storage.size = parse("1Gi");
+            let mut observed = healthy(&ensemble, 1);
+            (ensemble.storage.size, ensemble.volumes.when_class_changed) =
+                (parse(size), Some(policy));
+            let of_voters = observed.voter_set.as_mut().unwrap();
+            (of_voters.claim_classes)
+                .extend(class.map(|class| ("data".to_owned(), class.to_owned())));
+            let claim = ServerVolume {
+                is_blank: !is_bound,
+                ..volume(&ensemble, 1)
+            };
+            let of_backup = observed.backup.set.as_ref();
+            let replaced = replaced_backup_set(
+                &ensemble,
+                Some(of_voters),
+                of_backup,
+                &[("data", claim)].into(),
+            );
+            assert_eq!(
+                replaced.is_some(),
+                expected,
+                "{is_bound} {size} {class:?} {policy:?}"
+            );
+        }
     }
 
     #[test]

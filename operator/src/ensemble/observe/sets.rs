@@ -54,6 +54,16 @@ pub struct SetIdentity {
     pub version: String,
 }
 
+impl ServerSet {
+    /// Returns the size in the claim template of the volume `name`.
+    pub fn size_of(&self, name: &str) -> Option<&Size> {
+        match name {
+            LOG_VOLUME => self.log_claim_size.as_ref(),
+            _ => self.claim_size.as_ref(),
+        }
+    }
+}
+
 impl From<StatefulSet> for ServerSet {
     fn from(set: StatefulSet) -> Self {
         let log_claim_size = claim_size(&set, LOG_VOLUME);
@@ -110,7 +120,7 @@ pub(super) fn running(
         .collect()
 }
 
-pub(super) fn claim_classes(set: &StatefulSet) -> BTreeMap<String, String> {
+fn claim_classes(set: &StatefulSet) -> BTreeMap<String, String> {
     let claims = set
         .spec
         .iter()
@@ -122,7 +132,7 @@ pub(super) fn claim_classes(set: &StatefulSet) -> BTreeMap<String, String> {
     .collect()
 }
 
-pub(super) fn claim_size(set: &StatefulSet, volume: &str) -> Option<Size> {
+fn claim_size(set: &StatefulSet, volume: &str) -> Option<Size> {
     let claims = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
     let mut claims = claims.iter();
     let claim = claims.find(|claim| claim.metadata.name.as_deref() == Some(volume))?;

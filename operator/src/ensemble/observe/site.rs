@@ -183,7 +183,7 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         capacity: None,
         leader_changes: Vec::new(),
         protects_sessions: None,
-        is_previous_release: false,
+        version: String::new(),
         blocker: None,
     }
 }

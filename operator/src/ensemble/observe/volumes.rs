@@ -11,7 +11,7 @@ use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 
 use super::containers::shorten;
-use crate::ensemble::build::{voter_labels, voter_selector};
+use crate::ensemble::build::{servers_selector, voter_labels};
 use crate::ensemble::record::Record;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::ensemble::validate::{ValidatedEnsemble, is_object_name};
@@ -129,7 +129,7 @@ impl From<String> for TerminatingClaim {
     }
 }
 
-/// The volumes of all voters.
+/// The volumes of all voters, and of the backup pod.
 #[derive(Debug, Default)]
 pub(super) struct VoterVolumes {
     /// Data volumes by server id, excluding claims that are being deleted.
@@ -139,9 +139,11 @@ pub(super) struct VoterVolumes {
     pub(super) terminating: Vec<TerminatingClaim>,
     /// Data volumes whose claims are being deleted, by server id.
     pub(super) terminating_volumes: BTreeMap<u8, ServerVolume>,
+    /// The backup pod's volumes by their names in the pod, excluding claims that are being deleted.
+    pub(super) of_backup: BTreeMap<&'static str, ServerVolume>,
 }
 
-/// Lists the voters' claims, and reads the StorageClasses on which a change of a volume depends.
+/// Lists the claims, and reads the StorageClasses on which a change of a volume depends.
 pub(super) async fn volumes(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -175,7 +177,20 @@ pub(super) async fn volumes(
                 volumes.insert(id, volume);
             }
         }
-        add_classes(client, spec, volumes).await?;
+        let name = spec.claim_of(&ensemble.backup_pod());
+        let is_of_backup = |claim: &&PersistentVolumeClaim| {
+            claim.name_any() == name && claim.metadata.deletion_timestamp.is_none()
+        };
+        let mut of_backup = claims.iter().find(is_of_backup).and_then(read);
+        add_classes(
+            client,
+            spec,
+            volumes.values_mut().chain(&mut of_backup).collect(),
+        )
+        .await?;
+        found
+            .of_backup
+            .extend(of_backup.map(|volume| (spec.name, volume)));
     }
     Ok(found)
 }
@@ -184,17 +199,17 @@ pub(super) async fn volumes(
 async fn add_classes(
     client: &Client,
     spec: &VolumeSpec,
-    volumes: &mut BTreeMap<u8, ServerVolume>,
+    volumes: Vec<&mut ServerVolume>,
 ) -> Result<(), ReconcileError> {
     let mut names = BTreeSet::new();
-    for volume in volumes.values() {
+    for volume in &volumes {
         let is_lacking = volume.requested < spec.size || volume.capacity.is_none();
         names.extend(volume.class.clone().filter(|_| is_lacking));
         names.extend((spec.class.clone()).filter(|_| spec.excludes_class(volume.class.as_ref())));
     }
     let classes = classes(client, names).await?;
     let find = |class: &Option<String>| classes.get(class.as_ref()?).copied();
-    for volume in volumes.values_mut() {
+    for volume in volumes {
         volume.expandable = find(&volume.class);
         volume.is_desired_class_missing =
             spec.excludes_class(volume.class.as_ref()) && find(&spec.class).is_none();
@@ -202,14 +217,14 @@ async fn add_classes(
     Ok(())
 }
 
-/// Lists the claims with the voters' labels, and fetches the other expected ones by name: a StatefulSet uses a claim
+/// Lists the claims with the ensemble's label, and fetches the voters' other ones by name: a StatefulSet uses a claim
 /// that a user has created whatever its labels are.
 async fn claims(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Vec<PersistentVolumeClaim>, ReconcileError> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let params = ListParams::default().labels(&voter_selector(ensemble));
+    let params = ListParams::default().labels(&servers_selector(ensemble));
     let mut claims = api
         .list(&params)
         .await

@@ -68,7 +68,7 @@ pub(super) fn is_converged(conditions: &[Condition]) -> bool {
         condition_type::READY
         | condition_type::QUORUM_AVAILABLE
         | condition_type::CERTIFICATES_VALID => condition.status == True,
-        // A full ensemble has finished its rollout, and must not delay those of other ensembles.
+        // The operator can do nothing about a full ensemble.
         condition_type::PROGRESSING | condition_type::DEGRADED => {
             condition.status == False
                 || matches!(condition.reason, Reason::MemoryFull | Reason::DiskFull)

@@ -96,7 +96,6 @@ pub(super) fn plan(
         retired_claims: BTreeSet::new(),
         step: decision.step,
         operation,
-        is_converged: false,
         // Poll quickly while a vote is moving: the old pods are not watched, and the ensemble is one voter short.
         requeue_after: if moves {
             REQUEUE_AFTER_STEP

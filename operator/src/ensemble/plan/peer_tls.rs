@@ -323,7 +323,7 @@ mod tests {
             );
         }
         let (ensemble, observed) = in_phase(Require);
-        assert!(plan(&ensemble, &observed, now()).is_converged);
+        assert!(plan(&ensemble, &observed, now()).is_converged());
     }
 
     #[test]
@@ -337,7 +337,7 @@ mod tests {
         let away = [observed.clone().silent(1), observed.missing(3)];
         for observed in away.iter().chain([&stale, &silent_backup]) {
             let held = plan(&ensemble, observed, now());
-            assert_eq!((held.tls.peer_phase, held.is_converged), (Accept, false));
+            assert_eq!((held.tls.peer_phase, held.is_converged()), (Accept, false));
         }
         let held = plan(&ensemble, &stale, now());
         let message = &condition(&held, condition_type::READY).message;
@@ -354,7 +354,7 @@ mod tests {
             assert!(!FileSettings::of(&previous).text().contains("admitUnlisted"));
             let observed = healthy(&previous, 2);
             let kept = plan(&ensemble, &observed, now());
-            assert_eq!((kept.tls, kept.is_converged), (previous.tls, true));
+            assert_eq!((kept.is_converged(), kept.tls), (true, previous.tls));
             ensemble.image = "registry.example/quorate:2".to_owned();
             let changed = plan(&ensemble, &observed, now()).tls;
             assert_eq!((changed.peer_phase, changed.awaits_rollout), (next, false));

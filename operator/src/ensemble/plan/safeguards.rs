@@ -10,7 +10,7 @@ use super::peer_tls::{self, Pending};
 use super::wording::join_truncated;
 use super::{
     DeletionReason, Quorum, RestartReason, Rollout, SettingsState, Step, classes, config_files,
-    settings, startup, templates, volumes,
+    limits, settings, startup, templates, volumes,
 };
 use crate::ensemble::build::{ConfigHashes, FileSettings, Pins};
 use crate::ensemble::certificates;
@@ -28,7 +28,7 @@ pub(super) struct Safeguards<'a> {
     pub(super) settings: SettingsState,
     /// The reason why healthy servers are not restarted now.
     pub(super) hold: Option<Finding>,
-    /// The reason why no server could start with the spec.
+    /// The reason why no server could start or work with the spec.
     pub(super) spec_refusal: Option<Finding>,
     /// The reason why a running server could not start again.
     pub(super) restart_obstacle: Option<Finding>,
@@ -66,7 +66,9 @@ impl<'a> Safeguards<'a> {
             ..Pins::default()
         };
         pins.files = config_files::plan(ensemble, observed, &pins, (&desired, parsed.is_ok()));
-        let spec_refusal = startup::check_spec(ensemble, observed, parsed.as_ref().err()).err();
+        let spec_refusal = startup::check_spec(ensemble, observed, parsed.as_ref().err())
+            .and_then(|()| limits::check(ensemble, observed, pins.proven.as_ref()))
+            .err();
         let is_refused = spec_refusal.is_some();
         let trial_pins = if is_refused {
             templates::freeze(ensemble, observed, &mut pins);

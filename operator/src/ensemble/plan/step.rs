@@ -497,7 +497,7 @@ impl RestartReason {
         }
     }
 
-    /// Whether a working server gets a new template, which can wait for an update window or another ensemble's rollout.
+    /// Whether a working server gets a new template, which can wait for an update window or for the ensemble's turn.
     /// The restart after a restore cannot: the other voters join only afterwards.
     pub fn is_routine(self) -> bool {
         matches!(

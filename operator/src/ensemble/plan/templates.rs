@@ -20,7 +20,7 @@ use crate::ensemble::observe::{Fault, Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Returns the last template on which a voter ran stably.
-pub(super) fn proven(observed: &Observed, now: Timestamp) -> Option<StoredTemplate> {
+pub(in crate::ensemble) fn proven(observed: &Observed, now: Timestamp) -> Option<StoredTemplate> {
     let set = observed.voter_set.as_ref();
     let running = set.filter(|set| set.trial.is_none() && runs_stably(observed, set, now));
     // During a trial, the StatefulSet has a second copy, in case the ConfigMap is deleted.

@@ -1,5 +1,5 @@
 //! Expands the voters' volumes online, one at a time. Afterwards the StatefulSet is recreated without restarting its
-//! pods, because its claim templates are immutable.
+//! pods, because its claim templates are immutable. The backup pod's volumes follow, and its StatefulSet stays.
 //!
 //! Lowering the size cancels what has not happened yet, so a mistyped size can be corrected. No volume shrinks.
 //!
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::ensemble::build::ClaimSettings;
 use crate::ensemble::condition::Finding;
-use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
+use crate::ensemble::observe::{Observed, ServerPod, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::quantity::Size;
@@ -173,17 +173,54 @@ fn plan_expansion(
         let pod = ensemble.pod_of(*id);
         return match refusal(&pod, volume).filter(|_| volume.requested < spec.size) {
             Some(why) => (VolumeExpansion::Refused(why), None),
-            None => going(Ok(Step::GrowVolume {
-                claim: volume.claim.clone(),
-                version: volume.version.clone(),
-                pod,
-                size: spec.size.clone(),
-            })),
+            None => going(Ok(growth(pod, volume, spec))),
         };
     }
     match template_sizes(ensemble, set).any(|(spec, size)| *size < spec.size) {
         true => going(recreate(ensemble, observed, set, others, now)),
+        false => plan_backup_expansion(ensemble, observed, now),
+    }
+}
+
+/// Expands the volumes of the backup pod. A pod that is down cannot finish that, and must not keep the ensemble unready.
+fn plan_backup_expansion(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    now: Timestamp,
+) -> (VolumeExpansion, Option<Step>) {
+    let backup = &observed.backup;
+    let small = ensemble.backup.as_ref().and_then(|_| {
+        ensemble.volume_specs().find_map(|spec| {
+            let volume = backup.volumes.get(spec.name)?;
+            (volume.capacity.is_some() && is_too_small(volume, spec)).then_some((volume, spec))
+        })
+    });
+    let Some((volume, spec)) = small else {
+        return (VolumeExpansion::Done, None);
+    };
+    let (name, pod) = (ensemble.backup_pod(), backup.pod.as_ref());
+    let chosen = if volume.requested >= spec.size && !is_excessive(volume, spec) {
+        let stuck = pod.filter(|pod| needs_remount(volume, pod, now) && !pod.terminating);
+        let restart = stuck.map(|pod| Step::restart(backup.id, pod, RestartReason::VolumePending));
+        restart.ok_or_else(|| expansion_wait(name, volume))
+    } else if let Some(why) = refusal(&name, volume).filter(|_| volume.requested < spec.size) {
+        return (VolumeExpansion::Refused(why), None);
+    } else {
+        Ok(growth(name, volume, spec))
+    };
+    let (wait, step) = split(chosen);
+    match step.is_some() || pod.is_some_and(|pod| pod.ready_since.is_some()) {
+        true => (VolumeExpansion::InProgress { left: 1, wait }, step),
         false => (VolumeExpansion::Done, None),
+    }
+}
+
+fn growth(pod: String, volume: &ServerVolume, spec: &VolumeSpec) -> Step {
+    Step::GrowVolume {
+        claim: volume.claim.clone(),
+        version: volume.version.clone(),
+        pod,
+        size: spec.size.clone(),
     }
 }
 
@@ -191,10 +228,7 @@ fn template_sizes<'a>(
     ensemble: &'a ValidatedEnsemble,
     set: &'a ServerSet,
 ) -> impl Iterator<Item = (&'a VolumeSpec, &'a Size)> {
-    let sizes = ensemble
-        .volume_specs()
-        .zip([&set.claim_size, &set.log_claim_size]);
-    sizes.filter_map(|(spec, size)| Some((spec, size.as_ref()?)))
+    (ensemble.volume_specs()).filter_map(|spec| Some((spec, set.size_of(spec.name)?)))
 }
 
 /// Recreates the StatefulSet without waiting for the voters, unless its deletion could take a volume with it.
@@ -260,20 +294,7 @@ fn wait_for_volume(
     (id, volume): (u8, &ServerVolume),
     now: Timestamp,
 ) -> Result<Step, Wait> {
-    let why = |layer| Wait::Expansion {
-        layer,
-        pod: ensemble.pod_of(id),
-        size: volume.requested.clone(),
-        error: volume.resize_error.clone(),
-    };
-    let Some(since) = volume.resize_pending_since else {
-        return Err(why("volume"));
-    };
-    let mounted_before = |created: Timestamp| created < since;
-    let voter = observed.voters.get(&id);
-    let restart = voter.filter(|voter| {
-        seconds_since(since, now) > ONLINE_GRACE_S && voter.created.is_some_and(mounted_before)
-    });
+    let restart = (observed.voters.get(&id)).filter(|voter| needs_remount(volume, voter, now));
     match restart {
         Some(voter) if *others.rollout == Rollout::Done => {
             let step = rollout::choose(
@@ -285,7 +306,26 @@ fn wait_for_volume(
             )?;
             Ok(step.with_restart_reason(RestartReason::VolumePending))
         }
-        _ => Err(why("file system")),
+        _ => Err(expansion_wait(ensemble.pod_of(id), volume)),
+    }
+}
+
+/// Whether the kubelet has failed to resize the file system while `pod` had it mounted.
+fn needs_remount(volume: &ServerVolume, pod: &ServerPod, now: Timestamp) -> bool {
+    volume.resize_pending_since.is_some_and(|since| {
+        seconds_since(since, now) > ONLINE_GRACE_S
+            && pod.created.is_some_and(|created| created < since)
+    })
+}
+
+fn expansion_wait(pod: String, volume: &ServerVolume) -> Wait {
+    Wait::Expansion {
+        layer: volume
+            .resize_pending_since
+            .map_or("volume", |_| "file system"),
+        pod,
+        size: volume.requested.clone(),
+        error: volume.resize_error.clone(),
     }
 }
 

@@ -26,7 +26,7 @@ fn start(observed: &mut Observed, id: u8, node: &str) {
 }
 
 fn pods_of(observed: &mut Observed, id: u8) -> &mut BTreeMap<u8, ServerPod> {
-    let zone: &mut ObserverPods = observed.observers.entry(String::new()).or_default();
+    let zone: &mut ObserverPods = observed.observers.entry("a".to_owned()).or_default();
     if id < 32 {
         &mut observed.voters
     } else {
@@ -34,13 +34,23 @@ fn pods_of(observed: &mut Observed, id: u8) -> &mut BTreeMap<u8, ServerPod> {
     }
 }
 
+/// Returns an ensemble that asks for the servers `ids`. Its observers are in the zone a.
+fn ensemble_of(ids: impl Iterator<Item = u8>) -> ValidatedEnsemble {
+    let (voters, observers): (Vec<u8>, Vec<u8>) = ids.partition(|id| *id < 32);
+    let mut ensemble = valid_with_observers(3);
+    ensemble.replicas = voters.len().try_into().unwrap();
+    ensemble.observers.groups[0].replicas = observers.len().try_into().unwrap();
+    (ensemble.observers.groups).truncate(usize::from(!observers.is_empty()));
+    ensemble
+}
+
 /// Applies the operator's routing labels to the pods, and returns the client addresses that route to each node.
-fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
-    for (pod, addresses) in relabelled(&observed.clone()) {
+fn settle(ensemble: &ValidatedEnsemble, observed: &mut Observed) -> BTreeMap<String, Addresses> {
+    for (pod, addresses) in relabelled(ensemble, &observed.clone()) {
         let id = pod.parse().unwrap();
         pods_of(observed, id).get_mut(&id).unwrap().addresses = addresses;
     }
-    assert_eq!(relabelled(observed), BTreeMap::new());
+    assert_eq!(relabelled(ensemble, observed), BTreeMap::new());
     let mut nodes = BTreeMap::<String, Addresses>::new();
     for (_, pod) in observed.servers() {
         let is_combined = pod.addresses.contains(&1) || pod.addresses.contains(&2);
@@ -53,17 +63,22 @@ fn settle(observed: &mut Observed) -> BTreeMap<String, Addresses> {
     nodes
 }
 
-/// Places `pods` on their nodes, and returns the client addresses that route to each node, ordered by node name.
-fn placed(pods: &[(u8, &str)]) -> Vec<Vec<usize>> {
+fn started(pods: &[(u8, &str)]) -> (ValidatedEnsemble, Observed) {
     let mut observed = Observed::default();
     for (id, node) in pods {
         start(&mut observed, *id, node);
     }
-    settle(&mut observed)
-        .into_values()
-        .map(Vec::from_iter)
-        .collect()
+    (ensemble_of(pods.iter().map(|(id, _)| *id)), observed)
 }
+
+/// Places `pods` on their nodes, and returns the client addresses that route to each node, ordered by node name.
+fn placed(pods: &[(u8, &str)]) -> Vec<Vec<usize>> {
+    let (ensemble, mut observed) = started(pods);
+    let nodes = settle(&ensemble, &mut observed);
+    nodes.into_values().map(Vec::from_iter).collect()
+}
+
+const FIVE: [(u8, &str); 5] = [(1, "a1"), (2, "a2"), (3, "b1"), (4, "b2"), (5, "c1")];
 
 #[test]
 fn single_node_is_behind_all_addresses_and_three_nodes_behind_one_each() {
@@ -73,13 +88,56 @@ fn single_node_is_behind_all_addresses_and_three_nodes_behind_one_each() {
 }
 
 #[test]
-fn two_nodes_of_a_zone_are_behind_both_addresses_of_a_larger_ensemble() {
-    let voters = [(1, "a1"), (2, "b1"), (3, "c1")];
-    let five = [&voters[..], &[(4, "b2"), (5, "c2")]].concat();
-    assert_eq!(placed(&five), [[0], [1], [0], [2], [0]]);
-    let observers = [&voters[..], &[(32, "a2"), (33, "b1")]].concat();
-    assert_eq!(placed(&observers), [[0], [1], [1], [2]]);
-    assert_eq!(placed(&[(1, "b1"), (2, "a1"), (3, "a2")]), [[1], [0], [2]]);
+fn zone_is_behind_one_address_unless_it_has_observers_or_an_address_would_be_empty() {
+    assert_eq!(placed(&FIVE), [[0], [0], [1], [1], [2]]);
+    let observers = [(1, "a1"), (2, "b1"), (3, "b2"), (32, "a2")];
+    assert_eq!(placed(&observers), [[0], [2], [1], [1]]);
+    let two_zones = [(1, "a1"), (2, "a2"), (3, "b1"), (4, "b2"), (5, "b3")];
+    assert_eq!(placed(&two_zones), [[1], [1], [0], [2], [0]]);
+    let one_zone = [(1, "a1"), (2, "a2"), (3, "a3"), (4, "a4"), (5, "a5")];
+    assert_eq!(placed(&one_zone), [[0], [1], [2], [0], [1]]);
+}
+
+#[test]
+fn zones_get_one_address_each_in_whichever_order_the_pods_are_scheduled() {
+    for seed in 0..50 {
+        let (mut dice, mut waiting) = (SeededRng::new(seed), FIVE.to_vec());
+        let (ensemble, mut observed) = (valid(5), Observed::default());
+        let mut nodes = BTreeMap::new();
+        while let Some((id, node)) = dice.of(&waiting) {
+            waiting.retain(|(other, _)| *other != id);
+            start(&mut observed, id, node);
+            nodes = settle(&ensemble, &mut observed);
+        }
+        assert_eq!(
+            (&nodes["a1"], &nodes["b1"]),
+            (&nodes["a2"], &nodes["b2"]),
+            "{seed}"
+        );
+    }
+}
+
+#[test]
+fn pods_of_a_zone_that_is_behind_two_addresses_move_only_when_they_restart() {
+    let (ensemble, mut observed) = started(&FIVE);
+    for (id, address) in (1..).zip([0, 1, 0, 2, 1]) {
+        observed.voter_mut(id).addresses = [address].into();
+        (observed.voter_mut(id).addresses).extend((address > 0).then_some(COMBINED));
+    }
+    assert_eq!(relabelled(&ensemble, &observed), BTreeMap::new());
+    for (id, node) in FIVE.into_iter().rev() {
+        observed.voters.remove(&id);
+        assert_eq!(relabelled(&ensemble, &observed), BTreeMap::new());
+        start(&mut observed, id, node);
+        assert!(
+            relabelled(&ensemble, &observed)
+                .keys()
+                .eq([&id.to_string()])
+        );
+        settle(&ensemble, &mut observed);
+    }
+    let nodes = settle(&ensemble, &mut observed);
+    assert_eq!((&nodes["a1"], &nodes["b1"]), (&nodes["a2"], &nodes["b2"]));
 }
 
 #[test]
@@ -101,14 +159,22 @@ fn status_names_the_zones_whose_clients_leave() {
             .unwrap()
             .contains("no server")
     );
+    for (_, pod) in observed.all_pods_mut() {
+        pod.addresses = [0].into();
+    }
+    assert!(
+        remote_clients(&observed, "a")
+            .unwrap()
+            .contains("same address")
+    );
 }
 
 #[test]
-fn larger_ensemble_publishes_two_addresses_if_it_has_their_services() {
+fn ensemble_with_observers_publishes_two_addresses_if_it_has_their_services() {
     for (ensemble, foreign, expected) in [
         (valid(3), "", "012"),
         (valid(3), "demo-connect-1", "02"),
-        (valid(5), "", "03"),
+        (valid(5), "", "012"),
         (valid_with_observers(0), "", "03"),
         (valid_with_observers(0), "demo-connect-3", "012"),
     ] {
@@ -129,44 +195,58 @@ fn larger_ensemble_publishes_two_addresses_if_it_has_their_services() {
 }
 
 #[test]
-fn any_node_can_fail_and_zones_keep_their_clients_while_pods_come_and_go() {
-    for seed in 0..50 {
+fn routing_invariant_holds_while_pods_are_evicted_and_scaled() {
+    for seed in 0..200 {
         let (mut dice, mut observed) = (SeededRng::new(seed), Observed::default());
-        let mut before = BTreeMap::<String, Addresses>::new();
-        for _ in 0..40 {
-            let id = dice.of(&[1, 2, 3, 4, 5, 32, 33, 34]).unwrap();
+        let ids = &[1, 2, 3, 4, 5, 32, 33, 34][..if seed % 2 == 0 { 5 } else { 8 }];
+        let mut wanted = BTreeSet::from_iter(ids.iter().copied());
+        for _ in 0..60 {
+            let id = dice.of(ids).unwrap();
             if pods_of(&mut observed, id).remove(&id).is_none() {
+                let nodes = ["a1", "a2", "a3", "b1", "b2", "c1"];
                 start(
                     &mut observed,
                     id,
-                    dice.of(&["a1", "a2", "b1", "b2", "b3", "c1"]).unwrap(),
+                    dice.of(&nodes[..if id < 32 { 6 } else { 3 }]).unwrap(),
                 );
+                wanted.insert(id);
+            } else if dice.percent(60) {
+                wanted.remove(&id);
             }
-            let nodes = settle(&mut observed);
-            let used: BTreeSet<&Addresses> = nodes.values().collect();
-            if nodes.len() > 1 {
-                assert!(
-                    used.len() > 1 && used.iter().all(|one| one.len() == 1),
-                    "{seed}: {nodes:?}"
-                );
-            }
-            // A node may move to another client address only if the assignment is unsound: an address has no node, or a zone with
-            // several nodes has all or none of them behind address 0.
-            let is_sound = |nodes: &BTreeMap<String, Addresses>| {
-                let is_local = |zone: &&str| {
-                    let of_zone = nodes.iter().filter(|(name, _)| name.starts_with(zone));
-                    let sides = Vec::from_iter(of_zone.map(|(_, one)| one.contains(&0)));
-                    sides.len() < 2 || (sides.contains(&true) && sides.contains(&false))
+            let (ensemble, before) = (ensemble_of(wanted.iter().copied()), observed.clone());
+            let nodes = settle(&ensemble, &mut observed);
+            let is_split = nodes.values().any(|addresses| addresses.len() > 1);
+            assert!(nodes.len() == 1 || !is_split, "{seed}: {nodes:?}");
+
+            let has_one = |pod: &ServerPod| pod.addresses.range(..COMBINED).count() == 1;
+            let pairs = before.servers().zip(observed.servers());
+            let moved =
+                pairs.filter(|((_, old), (_, new))| has_one(old) && old.addresses != new.addresses);
+            let moved = Vec::from_iter(moved.map(|((_, old), (_, new))| (old, new)));
+            let is_complete = observed.servers().count() == wanted.len();
+            for (old, new) in moved {
+                // The pod must be the reason why a published address has a server.
+                let is_sole = |address: &&usize| {
+                    let mut behind = observed
+                        .servers()
+                        .filter(|(_, pod)| pod.addresses.contains(address));
+                    new.addresses.contains(address)
+                        && !old.addresses.contains(address)
+                        && behind.all(|(_, pod)| pod.node == new.node)
                 };
-                let used: BTreeSet<&Addresses> = nodes.values().collect();
-                ["", "a", "b", "c"].iter().all(is_local) && used.len() == nodes.len().min(3)
-            };
-            assert!(is_sound(&nodes), "{seed}: {nodes:?}");
-            before.retain(|name, _| nodes.contains_key(name));
-            if before.len() > 2 && is_sound(&before) && before.len() == nodes.len() {
-                assert_eq!(before, nodes, "{seed}");
+                let fills = published(&ensemble).iter().any(|address| is_sole(&address));
+                assert!(
+                    is_complete && fills,
+                    "{seed}: {} moves in {nodes:?}",
+                    old.pod
+                );
             }
-            before = nodes;
+            let is_used = |address: &&usize| {
+                (observed.servers()).any(|(_, pod)| pod.addresses.contains(address))
+            };
+            let used = published(&ensemble).iter().filter(is_used).count();
+            let possible = nodes.len().min(published(&ensemble).len());
+            assert!(!is_complete || used >= possible, "{seed}: {nodes:?}");
         }
     }
 }

@@ -9,6 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use kube::Api;
 use quorate_crd::{PeerTlsMode, ZkEnsembleSpec};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
@@ -22,11 +23,23 @@ use crate::ensemble::model::store::text;
 use crate::ensemble::model::tap::{Pause, Planned, Tap};
 use crate::ensemble::model::{NAMESPACE, World};
 use crate::ensemble::{lag_poll, reconcile, tenant};
-use crate::error::ReconcileError;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::failpoints::Failpoints;
 use crate::fixtures::defaults;
 use crate::leadership::Leadership;
 use crate::seeded_rng::SeededRng;
+
+/// Runs a pass with one tenant, in its current version.
+pub(super) async fn reconcile_tenant(
+    operator: &Operator,
+    namespace: &str,
+    name: &str,
+) -> Result<(), ReconcileError> {
+    let api = Api::namespaced(operator.client.clone(), namespace);
+    let found = api.get_opt(name).await.api_context("get the ZkTenant")?;
+    let results = tenant::reconcile(operator, &Vec::from_iter(found.map(Arc::new))).await;
+    results.into_iter().try_for_each(|result| result.map(drop))
+}
 
 /// A reconcile in progress.
 struct Reconcile {
@@ -274,11 +287,7 @@ impl Harness {
     pub(crate) fn advance_tenant(&mut self, namespace: &str, name: &str, pause: Pause) -> bool {
         let operator = self.runtime.block_on(self.sites[0].running_operator());
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        let future = async move {
-            tenant::reconcile(&operator, &namespace, &name)
-                .await
-                .map(drop)
-        };
+        let future = async move { reconcile_tenant(&operator, &namespace, &name).await };
         self.run_tenant(
             Reconcile {
                 tap: Tap::new(self.mutant),

@@ -15,7 +15,7 @@ fn round(world: &mut Harness) -> bool {
     (0..3).for_each(|_| world.pass(4));
     let planned = world.advance(0, Pause::Never);
     assert_eq!(world.check(), Ok(()), "{}", world.explain(""));
-    planned.is_some_and(|planned| planned.plan.is_converged)
+    planned.is_some_and(|planned| planned.plan.is_converged())
 }
 
 /// Runs the operator until the ensemble has stayed converged for three rounds, and returns the phases on the way.

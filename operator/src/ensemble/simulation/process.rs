@@ -63,7 +63,7 @@ pub(super) fn context(
 ) -> Context<FailpointMembers<FakeMembers>> {
     let client = client(world, name, failpoints);
     let reach = FakeMembers {
-        world: world.clone(),
+        worlds: vec![world.clone()],
         caller: name.to_owned(),
     };
     let mut defaults = crate::fixtures::defaults();
@@ -79,7 +79,7 @@ pub(super) fn context(
         recorder: Recorder::new(client, Reporter::from("quorate-operator")),
         cache: Arc::default(),
         ownership: Arc::default(),
-        rollout_gate: Arc::default(),
+        fleet: Arc::default(),
         traces: ReconcileTraces::default(),
     }
 }

@@ -10,13 +10,14 @@ use quorate_crd::fixtures::tenant;
 use serde_json::{Value, json};
 use zk_wire::tenant::{PasswordEntry, login_path};
 
+use super::harness::reconcile_tenant as reconcile;
 use super::two_operators::{Operator, operator_with, work};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::store::merge;
 use crate::ensemble::model::tap::{Pause, Tap};
 use crate::ensemble::model::tenants::TENANTS;
 use crate::ensemble::model::{NAME, NAMESPACE, World};
-use crate::ensemble::tenant::reconcile;
+use crate::ensemble::tenant::report_overdue;
 use crate::failpoints::{Failpoints, Site};
 use crate::members::digest_identity;
 
@@ -164,6 +165,48 @@ async fn tenant_reports_its_usage_and_restarts_no_server() {
     );
     work(&solr.world, &[&solr.operator], 10).await;
     assert_eq!(solr.world.cluster().pod_uids(), pods);
+}
+
+#[tokio::test]
+async fn tenant_at_rest_is_measured_without_reading_its_secrets_which_are_repaired_later() {
+    let failpoints = Failpoints::default();
+    let solr = Solr::start(&failpoints).await;
+    let reads = || {
+        failpoints
+            .reached()
+            .into_iter()
+            .filter(|(site, _)| site.to_string().contains("get-secrets"))
+    };
+    let before = Vec::from_iter(reads());
+    assert_eq!(solr.edit(json!({})).await["usage"]["nodes"], 2);
+    assert_eq!(Vec::from_iter(reads()), before);
+    solr.world
+        .cluster()
+        .store
+        .remove("secrets", "solr-zookeeper");
+    solr.world.wait(600);
+    solr.edit(json!({})).await;
+    assert!(
+        solr.world
+            .cluster()
+            .store
+            .get("secrets", "solr-zookeeper")
+            .is_some()
+    );
+}
+
+#[tokio::test]
+async fn overdue_tenant_is_not_ready_until_it_is_reconciled() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    let stored = || solr.world.cluster().store.list(TENANTS).remove(0);
+    let tenant = serde_json::from_value(Value::clone(&stored())).unwrap();
+    report_overdue(&solr.operator, &tenant).await.unwrap();
+    assert_eq!(stored()["status"]["conditions"][0]["status"], "Unknown");
+    assert!(solr.series().contains(&"zkt_ready 0".to_owned()));
+    assert_eq!(
+        solr.edit(json!({})).await["conditions"][0]["status"],
+        "True"
+    );
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Tests operator upgrades: servers are restarted only if their image changes, and only one ensemble at a time.
+//! Tests operator upgrades: servers are restarted only if their image changes. `fleet` has several ensembles.
 
 use serde_json::json;
 
@@ -6,9 +6,6 @@ use super::rejected_objects::condition;
 use super::scenario::OPERATIONS;
 use super::two_operators::{operator, uids, work};
 use crate::ensemble::model::{NAME, World};
-use crate::ensemble::plan::{RestartReason, Step};
-use crate::ensemble::validate::ValidatedEnsemble;
-use crate::fixtures::valid;
 
 const BEFORE: &str = "registry.example/quorate:1";
 const AFTER: &str = "registry.example/quorate:2";
@@ -38,43 +35,6 @@ async fn operator_upgrade_restarts_no_pod_whose_image_is_unchanged() {
     let other = operator(&world, "quorate-operator", AFTER).await;
     work(&world, &[&other], ROUNDS).await;
     assert_eq!(uids(&world), before);
-    assert_eq!(world.zab().journal.violation, None);
-}
-
-#[tokio::test]
-async fn operator_upgrade_restarts_the_pods_of_one_ensemble_at_a_time() {
-    let world = made().await;
-    let before = uids(&world);
-    let other = operator(&world, "quorate-operator", AFTER).await;
-    let another = ValidatedEnsemble {
-        name: "other".to_owned(),
-        ..valid(3)
-    };
-    let step = Step::Restart {
-        server_id: 1,
-        pod: "other-voter-0".to_owned(),
-        uid: "uid".to_owned(),
-        reason: RestartReason::OutdatedFollower,
-        changes: Vec::new(),
-    };
-    other
-        .rollout_gate
-        .observe(&another, another.generation, false);
-    other.rollout_gate.try_acquire(&another, &step).unwrap();
-    work(&world, &[&other], ROUNDS).await;
-    assert_eq!(uids(&world), before);
-    let [status, reason, message] = condition(&world, "Progressing");
-    assert_eq!(
-        [status.as_str(), reason.as_str()],
-        ["True", "WaitingForTurn"]
-    );
-    assert!(message.contains("default/other"), "{message}");
-    other
-        .rollout_gate
-        .observe(&another, another.generation, true);
-    work(&world, &[&other], ROUNDS).await;
-    assert!(before.is_disjoint(&uids(&world)));
-    assert_eq!(condition(&world, "Ready")[0], "True");
     assert_eq!(world.zab().journal.violation, None);
 }
 

@@ -101,7 +101,7 @@ pub(super) fn allows(ensemble: &ZkEnsemble, tenant: &ZkTenant) -> bool {
 pub(super) fn limits(tenant: &ZkTenant) -> (Option<u64>, Option<u64>) {
     let quota = tenant.spec.quota.as_ref();
     let bytes = quota.and_then(|quota| Size::parse(quota.bytes.as_ref()?));
-    let bytes = bytes.map(|size| u64::try_from(size.nanos() / 1_000_000_000).unwrap_or(u64::MAX));
+    let bytes = bytes.map(|size| size.whole_units());
     (
         quota.and_then(|quota| u64::try_from(quota.nodes?).ok()),
         bytes,

@@ -101,7 +101,10 @@ fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome, highest_generation: i3
             format!("cannot use the ensemble {namespace}/{ensemble}: {why}"),
         ),
         Outcome::Released => return (False, "Released", "the tenant is deleted".to_owned()),
-        Outcome::Repeat | Outcome::Foreign => (Unknown, "Reconciling", String::new()),
+        Outcome::Repeat | Outcome::Foreign => {
+            let message = "the spec has changed, and the change is not in force yet; if this lasts, see the operator's log";
+            (Unknown, "Reconciling", message.to_owned())
+        }
     };
     if tenant.metadata.deletion_timestamp.is_some() {
         message += &format!(

@@ -8,10 +8,16 @@ use serde_json::Value;
 
 use super::admission::admit;
 use super::binding::Binding;
+use super::binding::BindingInputs;
+use super::passwords::PasswordInputs;
+use super::run::password_login;
 use super::secrets::patch;
 use super::*;
 use crate::key::OperatorKey;
 use crate::members::RootKey;
+use k8s_openapi::api::core::v1::Secret;
+use quorate_crd::ZkEnsemble;
+use serde_json::json;
 
 fn ensemble_with(rules: Value) -> ZkEnsemble {
     let mut object = ensemble(3);

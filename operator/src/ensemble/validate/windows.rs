@@ -27,6 +27,8 @@ pub struct UpdateSchedule {
     paused: bool,
     /// The windows in which restarts are allowed. Empty means at any time.
     windows: Vec<WeeklyWindow>,
+    /// The reason why an upgrade that has begun may not continue.
+    pub upgrade_hold: Option<Finding>,
 }
 
 /// A maintenance window that recurs weekly.
@@ -61,11 +63,16 @@ impl UpdateSchedule {
                 .iter()
                 .map(window)
                 .collect::<Result<_, _>>()?,
+            upgrade_hold: None,
         })
     }
 
     /// Says why healthy servers must not be restarted at `now`; `None` if they may be.
     pub fn restart_hold(&self, now: Timestamp) -> Option<Finding> {
+        self.spec_hold(now).or_else(|| self.upgrade_hold.clone())
+    }
+
+    fn spec_hold(&self, now: Timestamp) -> Option<Finding> {
         if self.paused {
             let why = "waiting until spec.updates.paused is removed";
             return Some(Finding::new(Reason::UpdatesPaused, why));
@@ -160,6 +167,7 @@ mod tests {
         );
         assert_eq!(hold(&times(&[]).unwrap(), "2026-11-30T16:00:00Z"), None);
         let paused = UpdateSchedule {
+            upgrade_hold: None,
             paused: true,
             windows: Vec::new(),
         };

@@ -17,13 +17,11 @@ use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use quorate_admin::capacity::data_share;
 use tokio::time::{Instant, sleep};
 use zk_core::{Input, MemoryPressure, Mono, Peer};
 
 use super::limit_bytes;
-
-/// The memory of a server without data, and of its smallest queues.
-const BASE_BYTES: u64 = 32 << 20;
 
 /// The smallest step: a few requests of the largest size.
 const STEP_MIN_BYTES: u64 = 6 << 20;
@@ -88,12 +86,6 @@ impl Sample {
             _ => share,
         }
     }
-}
-
-/// Returns the most memory that the data may take under this memory limit.
-#[must_use]
-pub fn data_share(limit: u64) -> u64 {
-    (limit / 4 * 3).saturating_sub(BASE_BYTES).max(limit / 4)
 }
 
 /// Returns the most bytes that any one queue may hold at present.

@@ -42,7 +42,7 @@ fn failing_backup_keeps_the_ensemble_converged_but_shortens_the_requeue() {
         ..BackupPage::default()
     });
     let fails = plan(&ensemble, &observed, now());
-    assert!(well.is_converged && fails.is_converged);
+    assert!(well.is_converged() && fails.is_converged());
     assert!(fails.requeue_after < well.requeue_after);
 }
 

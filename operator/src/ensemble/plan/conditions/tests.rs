@@ -136,7 +136,7 @@ fn exhausted_memory_or_disk_is_reported_with_a_remedy_and_stays_converged() {
         let degraded = condition(&plan, DEGRADED);
         assert_eq!(degraded.reason, reason);
         assert!(degraded.message.contains(words), "{}", degraded.message);
-        assert!(plan.is_converged);
+        assert!(plan.is_converged());
     }
 }
 
@@ -145,7 +145,7 @@ fn ensemble_is_converged_only_with_all_voters_serving() {
     let whole = planned(|observed| observed);
     let message = &condition(&whole, READY).message;
     assert_eq!(message, "all 3 voters serve clients and match the spec");
-    assert!(whole.is_converged && !planned(|observed| observed.missing(3)).is_converged);
+    assert!(whole.is_converged() && !planned(|observed| observed.missing(3)).is_converged());
 }
 
 #[test]

@@ -32,7 +32,7 @@ impl Fixture {
         };
         fixture.write(&first);
         (1..=3).for_each(|id| fixture.recreate(id));
-        assert!(fixture.reconcile().is_converged && fixture.reconcile().is_converged);
+        assert!(fixture.reconcile().is_converged() && fixture.reconcile().is_converged());
         fixture
     }
 
@@ -140,7 +140,7 @@ fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Fixture)) {
     fixture.reconcile();
     assert_eq!((fixture.template(), fixture.file_of(1)), before);
     fixture.spec = valid(3);
-    assert!(fixture.reconcile().is_converged);
+    assert!(fixture.reconcile().is_converged());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn crashing_pod_template_reaches_only_one_voter_and_a_revert_restarts_only_that_
     fixture.spec = valid(3);
     assert_eq!(fixture.next_restart(), Some(3));
     fixture.recreate(3);
-    assert!(fixture.reconcile().is_converged);
+    assert!(fixture.reconcile().is_converged());
 }
 
 #[test]

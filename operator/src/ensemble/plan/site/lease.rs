@@ -170,7 +170,7 @@ impl SiteView<'_> {
             // A server of 0.4.0 drops this field, so the write would be due for ever.
             let writer = self.observed.site.surveyor;
             let writer = writer.and_then(|id| report_of(self.observed, id));
-            if writer.is_some_and(|report| !report.is_previous_release) {
+            if writer.is_some_and(|report| !report.is_previous_release()) {
                 record.peer_cas = TrustView::new(ensemble, self.observed).record();
             }
             registry.sites.insert(name.clone(), record);

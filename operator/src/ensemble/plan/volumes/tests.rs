@@ -350,7 +350,7 @@ fn oversized_pending_volume_request_can_be_lowered_or_reverted_in_the_spec() {
         corrected.text(),
         "growing the volume of demo-voter-0 to 2Gi"
     );
-    assert!(whole(&valid(3), &observed, now()).is_converged);
+    assert!(whole(&valid(3), &observed, now()).is_converged());
 }
 
 #[test]
@@ -367,7 +367,7 @@ fn stateful_set_with_an_oversized_claim_template_and_no_pods_is_recreated_withou
 fn a_lower_size_shrinks_neither_volumes_nor_the_claim_template() {
     let mut observed = healthy(&larger(), 2);
     let plan = whole(&valid(3), &observed, now());
-    assert!(plan.is_converged);
+    assert!(plan.is_converged());
     assert_eq!(condition(&plan, "Degraded").reason, "VolumesLarger");
     observed.voter_set = None;
     assert_eq!(whole(&valid(3), &observed, now()).claims.size.0, "2Gi");

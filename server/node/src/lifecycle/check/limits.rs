@@ -2,8 +2,9 @@
 
 use std::os::unix::fs::MetadataExt;
 
+use quorate_admin::capacity::data_share;
 use quorate_admin::four_letter::field;
-use quorate_process::memory::{self, MemoryBudgets, pressure};
+use quorate_process::memory::{self, MemoryBudgets};
 use quorate_settings::Settings;
 use zk_core::db::Database;
 use zk_storage::space::{FileUsage, Space};
@@ -69,10 +70,7 @@ impl Report {
             "raise quorate.watches.bytesMax",
         ));
         if settings.enforce_capacity {
-            let in_memory = (
-                data.memory_bytes(),
-                pressure::data_share(memory::limit_bytes()),
-            );
+            let in_memory = (data.memory_bytes(), data_share(memory::limit_bytes()));
             let on_disk = snapshot_limit(settings).map(|limit| (data.snapshot_len(), limit));
             limits.push((
                 "bytes of data in memory",

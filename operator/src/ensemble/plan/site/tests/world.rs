@@ -197,7 +197,7 @@ impl Harness {
                 .conditions
                 .iter()
                 .all(|c| !c.message.contains(" for 10 s"));
-            plan.is_converged && is_stable && plan.site.as_ref().unwrap().upkeep.is_none()
+            plan.is_converged() && is_stable && plan.site.as_ref().unwrap().upkeep.is_none()
         };
         let mut plans = Vec::new();
         for _ in 0..ROUNDS_MAX {

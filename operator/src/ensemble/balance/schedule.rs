@@ -1,4 +1,4 @@
-//! Keeps status updates from triggering a controller's periodic work before it is due.
+//! Keeps status updates from triggering the balancer's periodic work before it is due.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,10 +11,9 @@ use tokio::time::Instant;
 pub(super) struct Schedule<V>(Mutex<HashMap<String, (V, Instant)>>);
 
 impl<V> Schedule<V> {
-    /// Returns the time until the object is due; `None` if it is due, or if its value is no longer current.
-    pub(super) fn remaining(&self, key: &str, is_current: impl Fn(&V) -> bool) -> Option<Duration> {
-        let all = self.lock();
-        let (_, due) = all.get(key).filter(|(known, _)| is_current(known))?;
+    /// Returns the time until the object is due; `None` if it is due.
+    pub(super) fn remaining(&self, key: &str) -> Option<Duration> {
+        let due = self.lock().get(key).map(|(_, due)| *due)?;
         Some(due.saturating_duration_since(Instant::now())).filter(|delay| !delay.is_zero())
     }
 
@@ -38,13 +37,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scheduled_object_waits_unless_it_has_changed_or_is_due() {
+    fn scheduled_object_waits_until_it_is_due() {
         let schedule = Schedule::default();
         schedule.set("waits".to_owned(), 1, Duration::from_secs(3600));
         schedule.set("due".to_owned(), 1, Duration::ZERO);
-        assert!(schedule.remaining("waits", |v| *v == 1).is_some());
-        assert_eq!(schedule.remaining("waits", |v| *v == 2), None);
-        assert_eq!(schedule.remaining("due", |v| *v == 1), None);
-        assert_eq!(schedule.remaining("new", |v| *v == 1), None);
+        assert!(schedule.remaining("waits").is_some());
+        assert_eq!(schedule.remaining("due"), None);
+        assert_eq!(schedule.remaining("new"), None);
     }
 }
