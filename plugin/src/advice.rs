@@ -324,7 +324,7 @@ mod tests {
     #[test]
     fn stopped_ensemble_and_lost_node_get_one_step_each() {
         for (reason, part) in [
-            ("Stopped", r#"{"stopped":false}"#),
+            ("Stopped", "set spec.stopped to false"),
             ("PodNotStopping", "Degraded"),
         ] {
             let steps = steps("Ready", reason, &[1, 2, 3]);

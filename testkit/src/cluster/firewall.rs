@@ -35,6 +35,17 @@ impl FirewallRule {
         Self::incoming(node, &format!("-p tcp --dport {port} -j DROP"))
     }
 
+    /// Drops the packets that other pods send to a TCP port of the pod with the address `ip` on `node`.
+    ///
+    /// # Errors
+    /// Fails if iptables fails.
+    pub fn block_pod_port(node: &Node, ip: &str, port: u16) -> Result<Self> {
+        Self::insert(
+            node,
+            format!("FORWARD -d {ip} -p tcp --dport {port} -j DROP"),
+        )
+    }
+
     fn incoming(node: &Node, action: &str) -> Result<Self> {
         let pods = addresses().pods;
         Self::insert(node, format!("PREROUTING -i eth0 -s {pods} {action}"))

@@ -127,6 +127,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long subtree::comes_back_beside_locks "a subtree of a backup is restored beside locks";
     Long rebalancing::clients_are_spread "300 clients are spread after a rolling restart and after scaling";
     Long tenants::applications_share_an_ensemble "Solr, Kafka and ClickHouse run from their Secrets, isolated by ACLs and quotas";
+    Long tenants::teams_are_isolated "twenty ensembles with 200 tenants: an unreachable one delays no other, and a broken image stops at the first";
     Long node_loss::node_is_lost "a node fails and returns";
     Long node_loss::advice::replaces_a_zonal_volume "the status's advice replaces a voter whose node and volume are lost";
     Long sessions::published_address_keeps_locks "90 clients of the connect string keep their locks through a dead node, drains, restarts and scaling";

@@ -1,6 +1,7 @@
 //! Tests `ZkTenant`: its life cycle, an operator without its CRD, and real applications that share an ensemble.
 
 mod applications;
+mod fleet;
 mod neighbours;
 mod tenant;
 mod upgrade;
@@ -10,6 +11,7 @@ use quorate_testkit::peers::client::{NO_AUTH, NO_NODE};
 use serde_json::json;
 
 pub(super) use self::applications::applications_share_an_ensemble;
+pub(super) use self::fleet::teams_are_isolated;
 pub(super) use self::neighbours::Neighbours;
 use self::tenant::{Tenant, ensure_refused};
 pub(super) use self::upgrade::released_tenants_keep_working;
