@@ -279,6 +279,11 @@ fn describe_existing(ensembles: &[ZkEnsemble]) -> String {
     format!("existing ones: {}{more}", names.join(", "))
 }
 
+/// Tells the user to keep a field that a command has set, which the next deployment would otherwise undo.
+pub(crate) fn note_changed_spec(field: &str) {
+    anstream::eprintln!("the spec now has {field}; put that into your Helm values or manifest too");
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

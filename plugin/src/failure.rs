@@ -66,9 +66,7 @@ pub enum Failure {
         why: String,
     },
     /// The ensemble has no `spec.backup`.
-    #[error(
-        "{name} has no backup: set spec.backup, for example kubectl edit zke {name} -n {namespace}"
-    )]
+    #[error("{name} in {namespace} has no backup: set spec.backup")]
     NoBackup {
         /// Name of the ensemble.
         name: String,

@@ -17,7 +17,7 @@ use quorate_preflight::{Installation, RecordedBlocker};
 use serde_json::json;
 
 use crate::arguments::Migrate;
-use crate::cluster::{Cluster, ENSEMBLES};
+use crate::cluster::{Cluster, ENSEMBLES, note_changed_spec};
 use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
 use crate::text::sanitize;
@@ -87,6 +87,7 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
     cluster
         .merge::<ZkEnsemble>(ENSEMBLES, name, &wanted)
         .await?;
+    note_changed_spec(&format!("migration.stage: {stage:?}"));
     let mut wait = Wait::new(name, Duration::from_secs(args.timeout_s));
     loop {
         match progress(&cluster.ensemble(name).await?, stage) {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use self::survivors::Copies;
 use crate::arguments::Recover;
-use crate::cluster::{Cluster, ENSEMBLES};
+use crate::cluster::{Cluster, ENSEMBLES, note_changed_spec};
 use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
 use crate::text::sanitize;
@@ -160,6 +160,9 @@ async fn submit(
         return Err(Failure::Site(format!(
             "{refusal}\nsite.role is still Voter ({failure}); set it back to Standby"
         )));
+    }
+    if becomes_voter && !matches!(outcome, Err(Failure::Refused { .. })) {
+        note_changed_spec("site.role: Voter");
     }
     outcome
 }

@@ -63,6 +63,9 @@ use crate::quantity::Size;
 /// StatefulSet annotation with the fingerprint of the pod template as the operator built it.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
 
+/// StatefulSet annotation with the image of that template. An admission webhook may rewrite the one in the template.
+pub const IMAGE_ANNOTATION: &str = "quorate.dev/image";
+
 /// The operator's field manager name for server-side apply.
 pub(crate) const FIELD_MANAGER: &str = "quorate-operator";
 

@@ -39,7 +39,7 @@ use quorate_crd::ZkEnsemble;
 pub(super) use self::changes::server_image;
 pub use self::containers::Fault;
 pub use self::exposure::{ClientPort, Exposure};
-use self::objects::{OtherObjects, list, other_objects, server_sets};
+use self::objects::{list, other_objects, server_sets};
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;
@@ -192,25 +192,11 @@ pub async fn cluster<M: Members>(
         volumes::volumes(client, ensemble),
         certificates(client, ensemble),
     )?;
-    let OtherObjects {
-        maps,
-        budgets,
-        services,
-        policies,
-    } = others;
+    let (services, budgets, policies) = (others.services, others.budgets, others.policies);
     let mut found = ObjectOwners::default();
-    let named = [
-        maps.named,
-        budgets.named,
-        services.named,
-        policies.named,
-        of_tls,
-    ];
-    for (what, metadata) in named.into_iter().flatten() {
+    for (what, metadata) in others.named.into_iter().chain(of_tls) {
         found.classify(what, metadata, ensemble);
     }
-    let (services, budgets, policies) = (services.objects, budgets.objects, policies.objects);
-    let config = (maps.objects.into_iter()).find(|map| map.name_any() == ensemble.config_name());
     let mut servers = server_groups(ensemble, &sets, &pods, &mut found);
     servers.backup.volumes = volumes.of_backup;
     let needed = needed_voter_ids(ensemble, servers.voter_set.as_ref(), &servers.voters);
@@ -244,7 +230,7 @@ pub async fn cluster<M: Members>(
         to_prune,
         ..servers
     };
-    Box::pin(add_files(client, ensemble, config, &mut observed)).await?;
+    Box::pin(add_files(client, ensemble, others.config, &mut observed)).await?;
     let keys = format!("Secret {}", ensemble.peer_keys_name());
     found.classify(keys, observed.peer_keys.metadata(), ensemble);
     let mut observed = Observed {

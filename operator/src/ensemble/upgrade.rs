@@ -2,16 +2,18 @@
 //!
 //! An ensemble without `spec.image` keeps the image that it runs until it gets a *turn*. The planner sees only the chosen
 //! image, so the spec's own changes roll out as usual meanwhile. `context/turns.rs` has the order, the concurrency and the
-//! brake, and `progress.rs` the states of one ensemble. Both are pure.
+//! brake, and `progress.rs` the states of one ensemble. Like `images.rs`, both are pure.
 //!
 //! - A turn is in the status before any object gets the image.
 //! - A turn lasts only while the ensemble can restart its servers, so no trouble of its own delays another ensemble.
 //! - Only a pod that fails on the image during a turn stops the others.
 
+mod images;
 mod progress;
 
 use quorate_crd::{Reason, Upgrade, UpgradeState, ZkEnsemble};
 
+use self::images::Images;
 use self::progress::Progress;
 use super::condition::Finding;
 use super::context::turns::Standing;
@@ -65,10 +67,10 @@ pub(super) async fn decide<M>(
         (standing, decision)
     });
     log_change(object, decision.status.as_ref());
+    // While the pods' images differ, any restart would continue the upgrade.
+    let is_halfway = !progress.images.are_all(&decision.image);
+    ensemble.updates.upgrade_hold = decision.wait.clone().filter(|_| is_halfway);
     ensemble.image.clone_from(&decision.image);
-    // Any restart would take the image further.
-    let has_other_image = progress::has_other_image(observed, &decision.image);
-    ensemble.updates.upgrade_hold = decision.wait.clone().filter(|_| has_other_image);
     Ok(decision)
 }
 
@@ -97,12 +99,14 @@ fn progress<'a, M>(
     ensemble: &'a ValidatedEnsemble,
     observed: &'a Observed,
 ) -> Progress<'a> {
+    let now = (context.clock)();
     Progress {
+        images: Images::read(ensemble, observed, now),
         object,
         ensemble,
         observed,
         image: &context.defaults.server_image,
-        now: (context.clock)(),
+        now,
     }
 }
 

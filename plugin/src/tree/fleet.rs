@@ -127,16 +127,12 @@ fn summarize(view: &View) -> (Urgency, String, String) {
         return of(Urgency::Work, found);
     }
     if let Some(member) = view.members.iter().find(|member| !member.role.is_serving()) {
-        let reason = if member.observer {
-            Reason::ObserversNotServing
-        } else {
-            Reason::VotersNotServing
+        let reason = match member.observer {
+            true => Reason::ObserversNotServing,
+            false => Reason::VotersNotServing,
         };
-        return fact(
-            Urgency::Problem,
-            reason,
-            &format!("{} is {}", member.pod, member.role.as_str()),
-        );
+        let note = format!("{} is {}", member.pod, member.role.as_str());
+        return fact(Urgency::Problem, reason, &note);
     }
     let Some(ready) = view
         .condition(condition_type::READY)

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use quorate_admin::status::BlockerPage;
 use quorate_admin::{History, Role as ReportedRole};
-use quorate_crd::{Member as OnRecord, MemberRole, MemberState, Upgrade, ZkEnsemble};
+use quorate_crd::{BackupStatus, Member as OnRecord, MemberRole, MemberState, Upgrade, ZkEnsemble};
 
 use super::{Backup, Condition, Counts, Lag, Member, OperationSummary, Role, Site, View};
 use crate::names::{ParsedPodName, PodNameParser};
@@ -122,17 +122,9 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
         config_proposed: config.is_some_and(|config| config.proposed),
         config_voters: votes,
         site,
-        backup: status.backup.map(|backup| Backup {
-            url: sanitize(&backup.url),
-            archived_until: backup.archived_until.map(|time| time.0.to_string()),
-            proven_at: backup.proven_at.map(|time| time.0.to_string()),
-        }),
+        backup: status.backup.as_ref().map(backup),
         version: status.version.as_deref().map(sanitize),
-        upgrade: status.upgrade.map(|upgrade| Upgrade {
-            image: sanitize(&upgrade.image),
-            state: upgrade.state,
-            message: sanitize(&upgrade.message),
-        }),
+        upgrade: status.upgrade.as_ref().map(upgrade),
         operation: status.operation.map(|operation| OperationSummary {
             kind: sanitize(&operation.kind),
             step: sanitize(&operation.step),
@@ -141,6 +133,22 @@ pub fn assemble(observed: &ObservedEnsemble) -> View {
         conditions: status.conditions.iter().map(condition).collect(),
         members,
         remarks: observed.remarks.iter().map(|text| sanitize(text)).collect(),
+    }
+}
+
+fn backup(backup: &BackupStatus) -> Backup {
+    Backup {
+        url: sanitize(&backup.url),
+        archived_until: (backup.archived_until.as_ref()).map(|time| time.0.to_string()),
+        proven_at: backup.proven_at.as_ref().map(|time| time.0.to_string()),
+    }
+}
+
+fn upgrade(upgrade: &Upgrade) -> Upgrade {
+    Upgrade {
+        image: sanitize(&upgrade.image),
+        state: upgrade.state,
+        message: sanitize(&upgrade.message),
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::config_map::{FileSettings, member_section};
-use super::{DesiredObjects, TEMPLATE_ANNOTATION, Zones};
+use super::{DesiredObjects, IMAGE_ANNOTATION, TEMPLATE_ANNOTATION, Zones};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -30,6 +30,9 @@ pub struct StoredTemplate {
     pub template: PodTemplateSpec,
     /// The value for the StatefulSet's annotation `quorate.dev/template-fingerprint`.
     pub fingerprint: String,
+    /// The value for the StatefulSet's annotation `quorate.dev/image`, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
 }
 
 impl StoredTemplate {
@@ -116,6 +119,10 @@ impl Pins {
             if let Some(pinned) = self.templates.get(&set.name_any()) {
                 set.spec.get_or_insert_default().template = pinned.template.clone();
                 annotate(set, TEMPLATE_ANNOTATION, pinned.fingerprint.clone());
+                set.annotations_mut().remove(IMAGE_ANNOTATION);
+                if let Some(image) = &pinned.image {
+                    annotate(set, IMAGE_ANNOTATION, image.clone());
+                }
             }
         }
     }

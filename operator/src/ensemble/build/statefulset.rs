@@ -24,8 +24,8 @@ use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
 use super::servers::ServerGroup;
 use super::volumes::{data_mounts, mount};
 use super::{
-    ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
-    labels, peer_tls, tls,
+    ClaimSettings, IMAGE_ANNOTATION, TEMPLATE_ANNOTATION, auth, backup, config_map, containers,
+    files, fingerprint, labels, peer_tls, tls,
 };
 use crate::ensemble::validate::{SERVER_CONTAINER, ValidatedEnsemble};
 
@@ -121,6 +121,7 @@ pub(super) fn stateful_set(
     let known = known.with(&fingerprint::of_text(&settings), &settings);
     let annotations = [
         (TEMPLATE_ANNOTATION, fingerprint::of_json(&template)),
+        (IMAGE_ANNOTATION, ensemble.image.clone()),
         (KNOWN_SETTINGS_ANNOTATION, known.to_annotation()),
     ];
     let annotations = annotations.map(|(key, value)| (key.to_owned(), value));

@@ -57,6 +57,8 @@ pub(crate) struct Cluster {
     pub(crate) mute_images: BTreeSet<String>,
     /// The images whose servers are too old for this operator, with their versions.
     pub(crate) outdated_images: BTreeMap<String, String>,
+    /// The resource, `pods` or `statefulsets`, whose server images a webhook rewrites to a mirror.
+    pub(crate) mirrored: Option<&'static str>,
     /// The probability that a running server does not answer a status request.
     pub(crate) silent_percent: u64,
     /// Injects random failures into API requests, if set.

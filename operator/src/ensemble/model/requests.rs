@@ -44,6 +44,9 @@ impl Cluster {
         if let Some(mutant) = tap::mutant() {
             mutant.change_request(self, target, &mut body);
         }
+        if let Some(template) = body.pointer_mut("/spec/template") {
+            self.rewrite_image(&target.resource, template);
+        }
         let refusal = self.admission.refuses.and_then(|rule| rule(target, &body));
         let refusal = refusal.or_else(|| self.admit(target, &body).err());
         if let Some(status) =
@@ -100,6 +103,14 @@ impl Cluster {
             }
         };
         result.map_or_else(|code| Reply::Status(failure(code)), Reply::Object)
+    }
+
+    /// Runs the webhook of `mirrored` on a pod, or on the pod template of another `resource`.
+    pub(super) fn rewrite_image(&self, resource: &str, pod: &mut Value) {
+        let image = pod.pointer_mut("/spec/containers/0/image");
+        if let Some(Value::String(image)) = image.filter(|_| self.mirrored == Some(resource)) {
+            *image = format!("mirror/{}", image.trim_start_matches("mirror/"));
+        }
     }
 
     /// Checks a request against the admission policies and quotas, which apply to operators, users and controllers alike.

@@ -142,6 +142,7 @@ impl Cluster {
         pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision);
         pod["metadata"]["ownerReferences"] = json!([controller_reference("StatefulSet", set)]);
         pod["spec"]["volumes"] = Value::Array(volumes);
+        self.rewrite_image("pods", &mut pod);
         self.schedule(name, &mut pod);
         self.create_admitted("pods", name, pod);
     }

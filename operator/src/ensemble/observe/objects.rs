@@ -46,10 +46,10 @@ where
 }
 
 /// The objects of one kind that have the ensemble's labels or a name that it needs.
-pub(super) struct Found<K> {
-    pub(super) objects: Vec<K>,
+struct Found<K> {
+    objects: Vec<K>,
     /// The metadata of the objects whose names the ensemble uses, keyed by "Kind name".
-    pub(super) named: Vec<(String, Option<ObjectMeta>)>,
+    named: Vec<(String, Option<ObjectMeta>)>,
 }
 
 /// Lists the objects of kind `K` with the ensemble's labels. Each of the `names` says whether the ensemble needs it now,
@@ -92,10 +92,13 @@ where
 
 /// The ensemble's objects other than StatefulSets, pods, claims and Secrets.
 pub(super) struct OtherObjects {
-    pub(super) maps: Found<ConfigMap>,
-    pub(super) budgets: Found<PodDisruptionBudget>,
-    pub(super) services: Found<Service>,
-    pub(super) policies: Found<NetworkPolicy>,
+    /// The ConfigMap with `zoo.cfg`.
+    pub(super) config: Option<ConfigMap>,
+    pub(super) budgets: Vec<PodDisruptionBudget>,
+    pub(super) services: Vec<Service>,
+    pub(super) policies: Vec<NetworkPolicy>,
+    /// The metadata of the objects whose names the ensemble uses, keyed by "Kind name".
+    pub(super) named: Vec<(String, Option<ObjectMeta>)>,
 }
 
 pub(super) async fn other_objects(
@@ -124,11 +127,13 @@ pub(super) async fn other_objects(
         find(client, ensemble, services, "list the Services"),
         find(client, ensemble, policies, "list the NetworkPolicies"),
     )?;
+    let is_config = |map: &ConfigMap| map.name_any() == ensemble.config_name();
     Ok(OtherObjects {
-        maps,
-        budgets,
-        services,
-        policies,
+        named: [maps.named, budgets.named, services.named, policies.named].concat(),
+        config: maps.objects.into_iter().find(is_config),
+        budgets: budgets.objects,
+        services: services.objects,
+        policies: policies.objects,
     })
 }
 

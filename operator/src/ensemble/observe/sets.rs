@@ -9,7 +9,9 @@ use kube::ResourceExt;
 
 use super::changes::known_settings;
 use super::owners::is_owned;
-use crate::ensemble::build::{KnownSettings, TEMPLATE_ANNOTATION, Trial, config_hash_of};
+use crate::ensemble::build::{
+    IMAGE_ANNOTATION, KnownSettings, TEMPLATE_ANNOTATION, Trial, config_hash_of,
+};
 use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 use crate::quantity::Size;
 
@@ -18,11 +20,13 @@ use crate::quantity::Size;
 pub struct ServerSet {
     /// Fingerprint of the pod template that the operator last applied.
     pub template_fingerprint: Option<String>,
+    /// The image of that template, as the operator wrote it. An operator of 0.4.0 does not record it.
+    pub image: Option<String>,
     /// The revision that new pods get; `None` until the StatefulSet controller has observed the latest generation.
     pub update_revision: Option<String>,
     /// The template from which pods are created now.
     pub template: Option<PodTemplateSpec>,
-    /// Set while `template` is the proven one. The fingerprint, revision and config hash then describe the desired one.
+    /// Set while `template` is the proven one. The fingerprint, image, revision and config hash then describe the desired one.
     pub trial: Option<Trial>,
     /// Creation time of the StatefulSet.
     pub created: Option<Timestamp>,
@@ -71,6 +75,7 @@ impl From<StatefulSet> for ServerSet {
         let template = set.spec.as_ref().map(|spec| spec.template.clone());
         let claim_classes = claim_classes(&set);
         let trial = Trial::of(&set);
+        let image = set.annotations().get(IMAGE_ANNOTATION).cloned();
         let known_settings = known_settings(&set);
         let status = set.status.unwrap_or_default();
         let current = status.observed_generation >= set.metadata.generation;
@@ -84,6 +89,7 @@ impl From<StatefulSet> for ServerSet {
         Self {
             template,
             trial,
+            image,
             template_fingerprint: set
                 .metadata
                 .annotations

@@ -78,6 +78,7 @@ pub(super) fn trial_pins(
     let trial = next_trial(ensemble, observed, set, &proven, now)?;
     let pinned = StoredTemplate {
         fingerprint,
+        image: Some(ensemble.image.clone()),
         ..proven
     };
     Some(Pins {
@@ -243,5 +244,6 @@ fn stored(set: &ServerSet) -> Option<StoredTemplate> {
     Some(StoredTemplate {
         template: set.template.clone()?,
         fingerprint: fingerprint.unwrap_or_default(),
+        image: set.image.clone().filter(|_| set.trial.is_none()),
     })
 }

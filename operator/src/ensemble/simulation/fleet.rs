@@ -88,9 +88,15 @@ fn start_operator(
 impl Fleet {
     /// Creates ensembles with these numbers of voters, which run `OLD`.
     fn new(voters: &[i32]) -> Self {
+        Self::with_mirror(voters, None)
+    }
+
+    /// Like `new`, with a webhook that rewrites the images of the resource `mirrored`.
+    fn with_mirror(voters: &[i32], mirrored: Option<&'static str>) -> Self {
         let world = |(subnet, voters): (u8, &i32)| {
             let mut cluster = Cluster::in_namespace(&format!("team-{subnet}"), subnet, *voters);
-            cluster.broken_images.insert(BROKEN.to_owned());
+            cluster.broken_images = [BROKEN.to_owned(), format!("mirror/{BROKEN}")].into();
+            cluster.mirrored = mirrored;
             let world = World::new(cluster);
             world.with(|cluster, zab| zab.tenants.note_consent(cluster));
             world
@@ -185,7 +191,8 @@ impl Fleet {
     /// Counts the ensemble's pods that have `image`.
     fn count(&self, index: usize, image: &str) -> usize {
         let cluster = self.worlds[index].cluster();
-        let has_image = |pod: &&Value| pod["spec"]["containers"][0]["image"] == image;
+        let has_image =
+            |pod: &&Value| text(&pod["spec"]["containers"][0], "/image").ends_with(image);
         cluster.store.all("pods").filter(has_image).count()
     }
 

@@ -106,7 +106,7 @@ pub(in crate::ensemble) async fn pass<M: Members>(
 async fn report_all<M>(context: &Context<M>, overdue: Vec<Arc<ZkTenant>>) {
     for tenant in overdue {
         match report_overdue(context, &tenant).await {
-            Err(error) if !error.is_conflict() => log_failure(context, &tenant, &error),
+            Err(error) if !run::is_outdated(&error) => log_failure(context, &tenant, &error),
             Ok(()) | Err(_) => {}
         }
     }

@@ -81,9 +81,14 @@ pub(super) async fn reconcile<M: Members>(
         Err(error) => Err(error),
     };
     match next {
-        Err(error) if error.is_conflict() => Ok(Some(requeue::CONFLICT)),
+        Err(error) if is_outdated(&error) => Ok(Some(requeue::CONFLICT)),
         next => next,
     }
+}
+
+/// Whether a write has failed because its object has changed or is gone.
+pub(super) fn is_outdated(error: &ReconcileError) -> bool {
+    (error.api_status()).is_some_and(|status| [404, 409].contains(&status.code))
 }
 
 /// Drops the metrics and in-memory state of the tenant `key`.

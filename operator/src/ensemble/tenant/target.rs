@@ -15,7 +15,7 @@ use crate::ensemble::build::managed_voter_selector;
 use crate::ensemble::context::Context;
 use crate::ensemble::observe::{self, read_pod};
 use crate::error::{ApiResultExt, ReconcileError};
-use crate::members::{Credential, Members};
+use crate::members::{Credential, MemberCommandError, Members};
 
 /// A ready server of the ensemble.
 pub(super) struct Server {
@@ -84,7 +84,7 @@ impl<'a> Target<'a> {
         self.certificates.get_or_try_init(read).await.cloned()
     }
 
-    /// Asks a server for the registry. The inner error is the outcome if the ensemble has not answered in this pass.
+    /// Asks a server for the registry. The inner error is the outcome if that fails, or has failed in this pass.
     pub(super) async fn registry<M: Members>(
         &mut self,
         context: &Context<M>,
@@ -97,24 +97,22 @@ impl<'a> Target<'a> {
                 .map(Arc::new)
                 .ok_or_else(|| Outcome::Unavailable("no voter is ready".to_owned())),
         };
-        let answer = match found {
-            Ok(server) => match context
-                .members
-                .tenant_registry(server.ip, &server.credential, claim)
-                .await
-            {
-                Ok(registry) => Ok((server, registry)),
-                Err(error) => Err(Outcome::of_error(&server.pod, &error)),
-            },
-            Err(outcome) => Err(outcome),
+        let server = match self.server.insert(found) {
+            Ok(server) => server.clone(),
+            Err(outcome) => return Ok(Err(outcome.clone())),
         };
-        self.server = Some(
-            answer
-                .as_ref()
-                .map(|(server, _)| server.clone())
-                .map_err(Outcome::clone),
-        );
-        Ok(answer)
+        let answer = (context.members).tenant_registry(server.ip, &server.credential, claim);
+        Ok(match answer.await {
+            Ok(registry) => Ok((server, registry)),
+            Err(error) => {
+                let outcome = Outcome::of_error(&server.pod, &error);
+                // A refusal is quick, and may concern only this tenant.
+                if matches!(error, MemberCommandError::Unknown(_)) {
+                    self.server = Some(Err(outcome.clone()));
+                }
+                Err(outcome)
+            }
+        })
     }
 
     /// Returns the leader if it is ready, because it has the newest tree, or else any ready voter.

@@ -5,12 +5,11 @@ use quorate_crd::UpgradeState::{self, Done, Failed, Rolling, Skipped, Waiting};
 use quorate_crd::{Reason, Upgrade, ZkEnsemble, condition_type};
 
 use super::Decision;
+use super::images::Images;
 use crate::ensemble::condition::Finding;
 use crate::ensemble::context::turns::Turns;
-use crate::ensemble::observe::{Fault, Observed, ServerPod, server_image};
-use crate::ensemble::plan::{
-    STABILIZATION_S, START_GRACE_S, proven_template, seconds_since, serves,
-};
+use crate::ensemble::observe::{Fault, Observed, ServerPod};
+use crate::ensemble::plan::{STABILIZATION_S, START_GRACE_S, seconds_since, serves};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// The inputs of the decision about one ensemble.
@@ -18,13 +17,10 @@ pub(super) struct Progress<'a> {
     pub(super) object: &'a ZkEnsemble,
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) observed: &'a Observed,
+    pub(super) images: Images<'a>,
     /// The operator's default image.
     pub(super) image: &'a str,
     pub(super) now: Timestamp,
-}
-
-pub(super) fn has_other_image(observed: &Observed, image: &str) -> bool {
-    (observed.all_pods()).any(|(_, pod)| pod.image.as_deref() != Some(image))
 }
 
 /// Whether a container of the pod does not run, for a reason that an image can cause.
@@ -71,18 +67,21 @@ pub(super) fn of_blocked(object: &ZkEnsemble, reason: Reason, image: &str) -> Op
 
 impl Progress<'_> {
     /// Returns the image that the ensemble has without a new turn. It returns to its running image until a pod has got
-    /// the default one, or may be about to.
+    /// the default one, or may be about to. A rejection of the image must stay reported, or the turn would begin again.
     pub(super) fn kept_image(&self) -> String {
         let given = self.object.status.as_ref().and_then(|s| s.image.as_deref());
         let has_begun = given == Some(self.image)
-            && (self.updated().next().is_some() || self.absent_pod().is_some());
-        let running = (self.running_image()).filter(|_| !has_begun && self.state() != Some(Failed));
+            && (self.updated().next().is_some()
+                || self.absent_pod().is_some()
+                || self.ensemble.was_rejected);
+        let running =
+            (self.images.running.clone()).filter(|_| !has_begun && self.state() != Some(Failed));
         (self.object.spec.image.clone().or(running)).unwrap_or_else(|| self.image.to_owned())
     }
 
     /// Whether the decision depends on the other ensembles.
     pub(super) fn needs_turn(&self) -> bool {
-        self.object.spec.image.is_none() && !self.is_upgraded() && self.running_image().is_some()
+        self.object.spec.image.is_none() && !self.is_upgraded() && self.images.running.is_some()
     }
 
     pub(super) fn decide(&self, turns: &Turns<'_>) -> Decision {
@@ -109,7 +108,7 @@ impl Progress<'_> {
         if self.is_upgraded() {
             return begun(Done, String::new());
         }
-        if self.running_image().is_none() {
+        if self.images.running.is_none() {
             return decision(self.image.to_owned(), None, None);
         }
         if !self.needs_turn() {
@@ -150,26 +149,13 @@ impl Progress<'_> {
         matches!(self.state(), Some(Rolling | Failed))
     }
 
-    /// Returns the last image with which a voter has served; `None` in a new ensemble.
-    fn running_image(&self) -> Option<String> {
-        let (observed, is_formed) = (self.observed, self.ensemble.formation.complete);
-        let proven = proven_template(observed, self.now).map(|proven| proven.template);
-        let set = observed.voter_set.as_ref().filter(|_| is_formed);
-        let template = proven.as_ref().or_else(|| set?.template.as_ref());
-        let image = template.and_then(|template| server_image(template.spec.as_ref()?));
-        let mut voters = observed.voters.values().filter(|_| is_formed);
-        (image.map(str::to_owned)).or_else(|| voters.find_map(|voter| voter.image.clone()))
-    }
-
     fn is_upgraded(&self) -> bool {
-        !has_other_image(self.observed, self.image)
-            && self.running_image().as_deref() == Some(self.image)
+        self.images.are_all(self.image) && self.images.running.as_deref() == Some(self.image)
     }
 
     /// Iterates over the pods that have the default image.
     fn updated(&self) -> impl Iterator<Item = &ServerPod> {
-        let pods = self.observed.all_pods().map(|(_, pod)| pod);
-        pods.filter(|pod| pod.image.as_deref() == Some(self.image) && !pod.terminating)
+        (self.images.pods_with(self.image)).filter(|pod| !pod.terminating)
     }
 
     fn is_stable(&self, pod: &ServerPod) -> bool {

@@ -431,6 +431,7 @@ fn disruption_safe_is_false_while_a_second_voter_could_get_an_untried_template()
         };
         let mut observed = change(healthy(&spec, 1).outdated(&[1, 2, 3, 4]));
         observed.proven = Some(StoredTemplate {
+            image: None,
             template: PodTemplateSpec::default(),
             fingerprint: "previous".to_owned(),
         });

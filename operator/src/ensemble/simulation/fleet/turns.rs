@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{BROKEN, Fleet, NEW, OLD};
 use crate::ensemble::lag_poll::next_turn;
+use crate::ensemble::model::admission::refusal;
 use crate::ensemble::simulation::seeds::check_walks;
 use crate::ensemble::validate::upgrade_rules::UpgradeRules;
 use crate::seeded_rng::SeededRng;
@@ -47,7 +48,10 @@ fn disturb(fleet: &Fleet, dice: &mut SeededRng, index: usize) {
 /// Upgrades a fleet while teams edit their ensembles and the operator is replaced. Then repairs a broken image.
 fn walk(seed: u64) -> Result<(), String> {
     let mut dice = SeededRng::new(seed);
-    let mut fleet = Fleet::new(&[(); 4].map(|()| dice.of(&[1, 3]).unwrap()));
+    let mirrored = dice
+        .of(&[None, None, Some("pods"), Some("statefulsets")])
+        .unwrap();
+    let mut fleet = Fleet::with_mirror(&[(); 4].map(|()| dice.of(&[1, 3]).unwrap()), mirrored);
     let (all, image) = ([0, 1, 2, 3], dice.of(&[NEW, BROKEN]).unwrap());
     let first = dice.of(&[&[][..], &[1], &[2, 0]]).unwrap();
     let concurrency = dice.of(&[1, 1, 2]).unwrap();
@@ -108,10 +112,17 @@ fn random_walks_of_a_fleet_keep_the_order_of_an_upgrade_and_stop_a_broken_image(
 
 #[test]
 fn waiting_ensemble_is_ready_and_rolls_out_its_own_changes_on_its_image() {
-    let mut fleet = Fleet::new(&[3, 1]);
+    [None, Some("pods"), Some("statefulsets")]
+        .into_iter()
+        .for_each(change_while_waiting);
+}
+
+fn change_while_waiting(mirrored: Option<&'static str>) {
+    let mut fleet = Fleet::with_mirror(&[3, 1], mirrored);
+    let before = fleet.worlds[0].cluster().pod_uids();
     fleet.install(BROKEN, &rules(&[1], 1));
     fleet.until(|fleet| fleet.state(1) == "Failed");
-    let before = fleet.worlds[0].cluster().pod_uids();
+    assert_eq!(fleet.worlds[0].cluster().pod_uids(), before);
     fleet.edit(
         0,
         &json!({"spec": {"voters": {"template": {"labels": {"team": "shop"}}}}}),
@@ -228,4 +239,24 @@ fn outdated_default_image_stops_at_the_first_ensemble() {
     assert_eq!([fleet.count(0, NEW), fleet.count(1, NEW)], [0, 1]);
     fleet.install(OLD, &rules(&[], 1));
     fleet.until(|fleet| (0..2).all(|index| fleet.is_done(index, OLD)));
+}
+
+#[test]
+fn ensemble_whose_policy_refuses_the_image_stays_skipped_until_that_ends() {
+    let mut fleet = Fleet::new(&[1, 3]);
+    fleet.worlds[1].cluster().admission.refuses = Some(|call, body| {
+        let is_new = call.resource == "pods" && body["spec"]["containers"][0]["image"] == NEW;
+        is_new.then(|| refusal(403, "Forbidden", "the image is not signed", &[]))
+    });
+    fleet.install(NEW, &rules(&[], 1));
+    fleet.until(|fleet| fleet.is_done(0, NEW));
+    for _ in 0..20 {
+        fleet.wait(1);
+        assert_eq!(
+            (fleet.state(1).as_str(), fleet.count(1, OLD)),
+            ("Skipped", 3)
+        );
+    }
+    fleet.worlds[1].cluster().admission.refuses = None;
+    fleet.until(|fleet| fleet.is_done(1, NEW));
 }
