@@ -8,6 +8,7 @@ mod dashboards;
 mod flux;
 mod rules;
 mod runbooks;
+#[cfg(test)]
 mod tiles;
 
 use std::path::PathBuf;
