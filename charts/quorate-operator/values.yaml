@@ -21,7 +21,7 @@ upgrade:
   first: []
   # Number of ensembles that restart their servers at once.
   concurrency: 1
-  # Restart no further healthy server for the new image.
+  # Let no further ensemble begin. Those that have begun finish.
   paused: false
 
 # Number of operator pods. One is active; if it fails, another one takes over within seconds.

@@ -121,7 +121,7 @@ struct UpgradeArguments {
     /// Number of ensembles that roll out a new server image at once
     #[arg(long, env = "QUORATE_UPGRADE_CONCURRENCY", default_value_t = NonZeroUsize::MIN)]
     upgrade_concurrency: NonZeroUsize,
-    /// Restart no healthy server for a new server image
+    /// Let no further ensemble begin to roll out a new server image
     #[arg(long, env = "QUORATE_UPGRADE_PAUSED")]
     upgrade_paused: bool,
 }

@@ -5220,6 +5220,26 @@ spec:
                   survive the loss of one, and prefer the servers in the client's zone. Unset if there is no plaintext port.
                 nullable: true
                 type: string
+              dataSize:
+                description: >-
+                  The size of the data as the servers last reported it, against which a lower
+                  limit is checked.
+                nullable: true
+                properties:
+                  memoryMib:
+                    description: MiB in a server's memory.
+                    format: uint32
+                    minimum: 0.0
+                    type: integer
+                  snapshotMib:
+                    description: MiB in a snapshot.
+                    format: uint32
+                    minimum: 0.0
+                    type: integer
+                required:
+                - memoryMib
+                - snapshotMib
+                type: object
               endpoints:
                 description: >-
                   The single addresses of the voters' Service, of each observer zone, and of each

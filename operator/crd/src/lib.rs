@@ -140,9 +140,9 @@ pub use site::{
 };
 pub use spec::{Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec};
 pub use status::{
-    Endpoint, Formation, LaggingVoter, Leader, ManagingOperator, Member, MemberRole, MemberState,
-    Membership, ObserverCounts, ObserverZoneStatus, Operation, VoterCounts, ZkEnsembleStatus,
-    condition_type, operation_type,
+    DataSize, Endpoint, Formation, LaggingVoter, Leader, ManagingOperator, Member, MemberRole,
+    MemberState, Membership, ObserverCounts, ObserverZoneStatus, Operation, VoterCounts,
+    ZkEnsembleStatus, condition_type, operation_type,
 };
 pub use template::{PodIds, Template};
 pub use tenancy::{Adoption, Tenancy};

@@ -133,6 +133,9 @@ pub struct ZkEnsembleStatus {
     /// unless the default one has failed here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
+    /// The size of the data as the servers last reported it, against which a lower limit is checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_size: Option<DataSize>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,
@@ -175,6 +178,16 @@ pub struct ZkEnsembleStatus {
     /// The voters, of any site, that follow the leader but are more than a second behind the quorum.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lagging_voters: Vec<LaggingVoter>,
+}
+
+/// The size of an ensemble's data, rounded up so that it seldom changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DataSize {
+    /// MiB in a server's memory.
+    pub memory_mib: u32,
+    /// MiB in a snapshot.
+    pub snapshot_mib: u32,
 }
 
 /// A voter that does not keep up with the leader.

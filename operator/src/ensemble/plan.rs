@@ -128,6 +128,7 @@ pub(super) use conditions::is_unhealthy;
 pub(super) use custody::protected_sets;
 pub(super) use identity::discard_foreign_reports;
 pub(super) use lag::reports_all_in_sync;
+pub(super) use limits::data_size;
 pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;
 pub(super) use retention::claim_owners;
@@ -348,6 +349,8 @@ fn plan_towards(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestam
     let is_converged = conditions::is_converged(&conditions);
     let rests = stop == Stop::Stopped || (is_converged && backup::is_healthy(&conditions));
     let rests = rests && (stop == Stop::Stopped || quorum.out_of_sync().is_empty());
+    // The template must be recorded as proven before the next change is compared with it.
+    let rests = rests && (stop == Stop::Stopped || decision.pins.trial.is_none());
     let replaces_volume = matches!(class_change, Some(Difference::Converging(_)))
         || !observed.terminating_claims.is_empty();
     // Only an observation that follows at once can show that the voters have logged the commits of this one.

@@ -22,7 +22,7 @@ use super::build::ConnectStrings;
 use super::build::{FIELD_MANAGER, observer_selector};
 use super::condition::{Condition, ConditionStatus};
 use super::observe::Observed;
-use super::plan::{PROGRESS_DEADLINE_S, Plan, Step, member_state};
+use super::plan::{PROGRESS_DEADLINE_S, Plan, Step, data_size, member_state};
 use super::routing;
 use super::validate::ValidatedEnsemble;
 use super::validate::tls::TlsSpec;
@@ -153,6 +153,7 @@ pub fn compose(
     });
     ZkEnsembleStatus {
         observed_generation: ensemble.generation,
+        data_size: data_size(ensemble, observed),
         version: versions(observed).or_else(|| persisted?.version.clone()),
         conditions: conditions(persisted, &planned, ensemble.generation, now),
         operation: operation(persisted, plan, now),

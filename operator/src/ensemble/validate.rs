@@ -31,7 +31,7 @@ use k8s_openapi::jiff::SignedDuration;
 use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
-    Auth, ClientService, ClientTlsMode, Formation, LaggingVoter, Listener, NetworkAccess,
+    Auth, ClientService, ClientTlsMode, DataSize, Formation, LaggingVoter, Listener, NetworkAccess,
     Operation, PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources, SITE_ID_COUNT, Spread,
     Template, Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned, setting,
 };
@@ -137,6 +137,8 @@ pub struct ValidatedEnsemble {
     pub recorded_membership: Option<Membership>,
     /// The voters that lagged at the last reconcile.
     pub recorded_lag: Vec<LaggingVoter>,
+    /// The size of the data at the last reconcile at which a server has reported it.
+    pub recorded_size: Option<DataSize>,
     /// The recorded outcome of requests to recover from quorum loss.
     pub recovery: Option<Recovery>,
     /// The user's latest request to recover from quorum loss, from the recovery annotation.
@@ -315,6 +317,7 @@ pub fn validate(
         operation: status.and_then(|status| status.operation.clone()),
         recorded_membership: checked.recorded,
         recorded_lag: status.map_or_else(Vec::new, |status| status.lagging_voters.clone()),
+        recorded_size: status.and_then(|status| status.data_size),
         recovery: status.and_then(|status| status.recovery.clone()),
         recovery_request: annotation(RECOVER_ANNOTATION).map(|text| clip(text)),
         storage: checked.storage,

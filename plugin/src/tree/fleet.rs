@@ -95,6 +95,10 @@ fn summarize(view: &View) -> (Urgency, String, String) {
             .filter(|upgrade| upgrade.state == state)?;
         Some(upgrade.message.as_str())
     };
+    // It holds back all other ensembles, and its remedy is not in this one's spec.
+    if let Some(note) = upgrade_note(UpgradeState::Failed) {
+        return (Urgency::Outage, "UpgradeFailed".to_owned(), note.to_owned());
+    }
     if let Some(planned) = unready.filter(is_planned) {
         return of(Urgency::Waiting, planned);
     }
@@ -115,13 +119,6 @@ fn summarize(view: &View) -> (Urgency, String, String) {
     if let Some(found) = degraded.or(backup.filter(|found| found.reason != Reason::BackupStarting))
     {
         return of(Urgency::Problem, found);
-    }
-    if let Some(note) = upgrade_note(UpgradeState::Failed) {
-        return (
-            Urgency::Problem,
-            "UpgradeFailed".to_owned(),
-            note.to_owned(),
-        );
     }
     if let Some(found) = unready {
         return of(Urgency::Work, found);

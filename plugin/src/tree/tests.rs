@@ -60,7 +60,7 @@ fn fleet_has_one_line_for_each_ensemble_with_problems_first() {
                 "orders-voter-2 crashes",
             ),
             "Failed",
-            "it fails",
+            "orders-voter-2 does not run with the image",
         ),
         (healthy().unresponsive(&[3]), "Done", ""),
         (healthy().unresponsive(&[1, 2, 3]), "Done", ""),

@@ -27,9 +27,17 @@ pub(in crate::ensemble) struct Turns<'a> {
 }
 
 impl Turns<'_> {
-    /// Checks that the ensemble may restart healthy servers with the default image.
+    /// Checks that the ensemble may begin to restart healthy servers with the default image.
     pub(in crate::ensemble) fn check(&self) -> Result<(), String> {
-        self.check_brake()?;
+        match self.rules.paused {
+            true => Err("waiting until the operator's upgrade.paused is false".to_owned()),
+            false => self.check_continuation(),
+        }
+    }
+
+    /// Like `check`, for an ensemble that has begun. A pause would leave it unready, and hold back its team's changes.
+    pub(in crate::ensemble) fn check_continuation(&self) -> Result<(), String> {
+        self.check_failures()?;
         self.check_order()?;
         let rolling = Vec::from_iter(self.others_in(Rolling));
         match rolling.first() {
@@ -50,18 +58,22 @@ impl Turns<'_> {
         }
     }
 
-    /// Checks that the upgrade is not paused, and that no other ensemble has failed. A failure that its team has worked
-    /// around with `spec.image` counts until an ensemble runs the image.
-    fn check_brake(&self) -> Result<(), String> {
-        if self.rules.paused {
-            return Err("waiting until the operator's upgrade.paused is false".to_owned());
-        }
+    /// Checks that no other ensemble has failed. A failure that its team has worked around with `spec.image` counts until
+    /// an ensemble runs the image.
+    fn check_failures(&self) -> Result<(), String> {
         let works = self.others_in(Done).next().is_some();
         let mut failed = self.others().filter(|(_, s)| s.state == Some(Failed));
         match failed.find(|(_, standing)| !(standing.is_pinned && works)) {
-            Some((other, _)) => Err(format!(
-                "the upgrade has stopped, because the image has failed in {other}"
-            )),
+            Some((other, standing)) => {
+                let remedy = match standing.is_pinned {
+                    true => "try it as the spec.image of one ensemble",
+                    false => "repair that ensemble",
+                };
+                Err(format!(
+                    "the upgrade has stopped, because the image has failed in {other}; change the operator's \
+                     serverImage, or {remedy}"
+                ))
+            }
             None => Ok(()),
         }
     }

@@ -188,7 +188,11 @@ impl Cluster {
             zab.journal
                 .fail(format!("the claim templates of {name} change"));
         }
-        let is_stop = kept.is_empty() && tap::planned().is_some_and(|p| p.ensemble.stopped);
+        let is_stop = kept.is_empty()
+            && tap::planned().map_or_else(
+                || self.ensemble()["spec"]["stopped"] == true,
+                |p| p.ensemble.stopped,
+            );
         let dropped = before.into_iter().flat_map(|before| ordinals(before));
         for id in dropped
             .filter(|ordinal| !kept.contains(ordinal))

@@ -1,12 +1,12 @@
 //! Refuses to lower a limit of the servers below what their data needs.
 //!
 //! A limit is compared with the one on which the servers have run, so an ensemble that is already too full can be
-//! restarted. The size of the data comes from the servers. While none answers, a lower limit may be what lets them start.
+//! restarted. The status keeps the size of the data, so a refusal lasts through an election, a restart or a stop.
 
 use k8s_openapi::api::core::v1::{PodSpec, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_admin::capacity::{CapacityPage, Usage, data_share};
-use quorate_crd::Reason;
+use quorate_admin::capacity::data_share;
+use quorate_crd::{DataSize, Reason};
 
 use crate::ensemble::build::StoredTemplate;
 use crate::ensemble::condition::Finding;
@@ -14,7 +14,7 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::{DATA_VOLUME, SERVER_CONTAINER, ValidatedEnsemble};
 use crate::quantity::Size;
 
-/// A message names a multiple of this many MiB, so that it does not change with each write.
+/// A message names a multiple of this many MiB.
 const STEP_MIB: u64 = 16;
 
 /// A limit of the spec, and the data that has to fit into it.
@@ -23,9 +23,40 @@ struct Limit<'a> {
     wanted: Option<&'a Quantity>,
     /// The limit on which the servers run, or `None` within if they have none.
     running: Option<Option<&'a Quantity>>,
-    used_bytes: Option<u64>,
+    used_mib: u32,
     /// Returns the capacity for data under a limit.
     share: fn(u64) -> u64,
+}
+
+/// Returns the largest size that a serving server reports, or else the recorded one; `None` if the servers do not enforce
+/// their capacity.
+pub(in crate::ensemble) fn data_size(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Option<DataSize> {
+    let pages = || {
+        let reports = observed
+            .servers()
+            .filter_map(|(_, pod)| pod.report.as_ref());
+        reports
+            .filter(|report| report.serving)
+            .filter_map(|report| report.capacity.as_ref())
+    };
+    if pages().next().is_none() {
+        return ensemble.recorded_size;
+    }
+    let enforcing = || pages().filter(|page| page.memory.limit_bytes.is_some());
+    Some(DataSize {
+        memory_mib: rounded_mib(enforcing().map(|page| page.memory.used_bytes).max()?),
+        snapshot_mib: rounded_mib(enforcing().map(|page| page.disk.used_bytes).max()?),
+    })
+}
+
+/// Converts to MiB, and rounds up by at most an eighth or 4 MiB.
+fn rounded_mib(bytes: u64) -> u32 {
+    let mib = bytes.div_ceil(1 << 20).max(1);
+    let step = (mib.next_power_of_two() / 16).max(4);
+    u32::try_from(mib.next_multiple_of(step)).unwrap_or(u32::MAX)
 }
 
 /// Checks the limits of the voters and the observers. `proven` is the last template on which a voter ran stably.
@@ -34,15 +65,8 @@ pub(super) fn check(
     observed: &Observed,
     proven: Option<&StoredTemplate>,
 ) -> Result<(), Finding> {
-    let used = |usage: fn(&CapacityPage) -> Usage| {
-        let pages = observed.servers().filter_map(|(_, pod)| {
-            let report = pod.report.as_ref().filter(|report| report.serving)?;
-            report.capacity.as_ref().map(usage)
-        });
-        // A server without a limit does not enforce its capacity.
-        pages
-            .filter_map(|usage| usage.limit_bytes.and(Some(usage.used_bytes)))
-            .max()
+    let Some(size) = data_size(ensemble, observed) else {
+        return Ok(());
     };
     let of_set = observed
         .voter_set
@@ -58,7 +82,7 @@ pub(super) fn check(
         field,
         wanted: memory(wanted),
         running,
-        used_bytes: used(|page| page.memory),
+        used_mib: size.memory_mib,
         share: data_share,
     };
     let limits = [
@@ -76,7 +100,7 @@ pub(super) fn check(
             field: "observers.storage.ephemeral.sizeLimit",
             wanted: ensemble.observers.size_limit.as_ref(),
             running: observers.map(size_limit),
-            used_bytes: used(|page| page.disk),
+            used_mib: size.snapshot_mib,
             // A server leaves the rest of a volume to the next snapshot and the log, but cannot see this limit.
             share: |bytes| bytes / 10 * 3,
         },
@@ -86,18 +110,18 @@ pub(super) fn check(
 
 impl Limit<'_> {
     fn refusal(&self) -> Option<Finding> {
-        let (wanted, used) = (bytes(self.wanted)?, self.used_bytes?);
+        let (wanted, used) = (bytes(self.wanted)?, u64::from(self.used_mib) << 20);
         let is_lowered = bytes(self.running?).is_none_or(|running| wanted < running);
-        if !is_lowered || used < (self.share)(wanted) {
+        if !is_lowered || used <= (self.share)(wanted) {
             return None;
         }
         let steps = (used >> 20) / STEP_MIB..u64::MAX >> 24;
         let needed = steps
             .map(|steps| steps * STEP_MIB)
-            .find(|mib| used < (self.share)(mib << 20))?;
+            .find(|mib| used <= (self.share)(mib << 20))?;
         let message = format!(
-            "{} is {}, but the data needs at least {needed}Mi, so no server gets the new spec; raise the limit, or \
-             delete znodes",
+            "{} is {}, but the data needs at least {needed}Mi, and more to grow, so no server gets the new spec; \
+             raise the limit, or delete znodes",
             self.field, self.wanted?.0
         );
         Some(Finding::new(Reason::InvalidSpec, message))
@@ -131,6 +155,8 @@ fn size_limit(pod: &PodSpec) -> Option<&Quantity> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_admin::capacity::{CapacityPage, Usage};
+
     use super::*;
     use crate::ensemble::build::serving_templates;
     use crate::fixtures::{healthy, valid_with_observers};
@@ -166,14 +192,17 @@ mod tests {
             disk: usage,
             ..CapacityPage::default()
         });
-        check(&with(wanted), &observed, None)
-            .err()
-            .map(|refusal| refusal.message)
+        let mut ensemble = with(wanted);
+        let checked = check(&ensemble, &observed, None);
+        // The verdict must not change while no server serves.
+        ensemble.recorded_size = data_size(&ensemble, &observed);
+        assert_eq!(check(&ensemble, &observed.leaderless(), None), checked);
+        checked.err().map(|refusal| refusal.message)
     }
 
     #[test]
     fn lower_limit_is_refused_until_it_is_the_one_that_the_message_names() {
-        for (index, needed) in [(0, "192Mi"), (1, "192Mi"), (2, "336Mi")] {
+        for (index, needed) in [(0, "192Mi"), (1, "192Mi"), (2, "352Mi")] {
             for running in [None, Some("1Gi")] {
                 let message = refusal(index, running, Some("128Mi")).unwrap();
                 assert!(

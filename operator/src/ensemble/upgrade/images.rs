@@ -5,6 +5,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
+use crate::ensemble::build::StoredTemplate;
 use crate::ensemble::observe::{Observed, ServerPod, server_image};
 use crate::ensemble::plan::proven_template;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -13,6 +14,8 @@ use crate::ensemble::validate::ValidatedEnsemble;
 pub(super) struct Images<'a> {
     /// The last image with which a voter has served; `None` in a new ensemble.
     pub(super) running: Option<String>,
+    /// Whether the voters' desired template differs from the one with which a voter has served.
+    is_on_trial: bool,
     of_pods: Vec<(&'a ServerPod, Option<String>)>,
 }
 
@@ -22,7 +25,13 @@ impl<'a> Images<'a> {
         observed: &'a Observed,
         now: Timestamp,
     ) -> Self {
-        let running = running(ensemble, observed, now);
+        let proven = proven_template(observed, now);
+        let desired =
+            (observed.voter_set.as_ref()).and_then(|set| set.template_fingerprint.as_ref());
+        let is_on_trial = proven
+            .as_ref()
+            .is_some_and(|proven| Some(&proven.fingerprint) != desired);
+        let running = running(ensemble, observed, proven);
         let pods = Vec::from_iter(observed.all_pods().map(|(_, pod)| pod));
         // A revision is a hash of the template, and so differs between StatefulSets.
         let of_revision = |pod: &ServerPod| {
@@ -49,7 +58,11 @@ impl<'a> Images<'a> {
                 .or_else(|| pod.image.clone())
         };
         let of_pods = pods.iter().map(|pod| (*pod, image_of(pod))).collect();
-        Self { running, of_pods }
+        Self {
+            running,
+            is_on_trial,
+            of_pods,
+        }
     }
 
     /// Iterates over the pods that have `image`.
@@ -58,13 +71,22 @@ impl<'a> Images<'a> {
         pods.filter_map(move |(pod, own)| (own.as_deref() == Some(image)).then_some(*pod))
     }
 
+    /// Whether a voter has served with `image`, but none with the rest of the desired template.
+    pub(super) fn has_untried_spec(&self, image: &str) -> bool {
+        self.is_on_trial && self.running.as_deref() == Some(image)
+    }
+
     pub(super) fn are_all(&self, image: &str) -> bool {
         self.pods_with(image).count() == self.of_pods.len()
     }
 }
 
-fn running(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Option<String> {
-    if let Some(proven) = proven_template(observed, now) {
+fn running(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    proven: Option<StoredTemplate>,
+) -> Option<String> {
+    if let Some(proven) = proven {
         return (proven.image)
             .or_else(|| server_image(proven.template.spec.as_ref()?).map(str::to_owned));
     }

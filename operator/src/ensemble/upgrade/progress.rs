@@ -32,16 +32,11 @@ fn is_pinned(object: &ZkEnsemble, image: &str) -> bool {
     (object.spec.image.as_ref()).is_some_and(|own| own != image)
 }
 
-/// Returns the recorded upgrade if it applies to `image`. A failure passes on to the next default image, which is
-/// meant to repair it, unless the ensemble has an image of its own.
+/// Returns the recorded upgrade if it is about `image`. An ensemble with an image of its own keeps only a failure.
 fn recorded<'a>(object: &'a ZkEnsemble, image: &str) -> Option<&'a Upgrade> {
     let upgrade = object.status.as_ref()?.upgrade.as_ref()?;
-    let applies = match (upgrade.state == Failed, is_pinned(object, image)) {
-        (true, false) => true,
-        (false, true) => false,
-        (true, true) | (false, false) => upgrade.image == image,
-    };
-    applies.then_some(upgrade)
+    (upgrade.image == image && (upgrade.state == Failed || !is_pinned(object, image)))
+        .then_some(upgrade)
 }
 
 fn upgrade(image: &str, state: UpgradeState, message: String) -> Upgrade {
@@ -69,13 +64,16 @@ impl Progress<'_> {
     /// Returns the image that the ensemble has without a new turn. It returns to its running image until a pod has got
     /// the default one, or may be about to. A rejection of the image must stay reported, or the turn would begin again.
     pub(super) fn kept_image(&self) -> String {
-        let given = self.object.status.as_ref().and_then(|s| s.image.as_deref());
-        let has_begun = given == Some(self.image)
+        let status = self.object.status.as_ref();
+        let has_begun = status.and_then(|status| status.image.as_deref()) == Some(self.image)
             && (self.updated().next().is_some()
                 || self.absent_pod().is_some()
                 || self.ensemble.was_rejected);
-        let running =
-            (self.images.running.clone()).filter(|_| !has_begun && self.state() != Some(Failed));
+        // After a failure, the next default image is meant as the repair.
+        let has_failed = status
+            .and_then(|status| status.upgrade.as_ref())
+            .is_some_and(|u| u.state == Failed);
+        let running = (self.images.running.clone()).filter(|_| !has_begun && !has_failed);
         (self.object.spec.image.clone().or(running)).unwrap_or_else(|| self.image.to_owned())
     }
 
@@ -94,8 +92,12 @@ impl Progress<'_> {
             let failure = recorded(self.object, self.image).cloned();
             return decision(self.kept_image(), failure, None);
         }
-        let turn = self.needs_turn().then(|| turns.check().err()).flatten();
-        let turn = turn.map(|why| Finding::new(Reason::WaitingForTurn, why));
+        let checked = match self.updated().next() {
+            _ if !self.needs_turn() => Ok(()),
+            Some(_) => turns.check_continuation(),
+            None => turns.check(),
+        };
+        let turn = (checked.err()).map(|why| Finding::new(Reason::WaitingForTurn, why));
         let with = |state, message| Some(upgrade(self.image, state, message));
         let begun =
             |state, message| decision(self.image.to_owned(), with(state, message), turn.clone());
@@ -129,16 +131,23 @@ impl Progress<'_> {
                 ),
             };
         };
-        // The image may be the repair, as in a rollback. If the pod fails on it too, that proves nothing.
-        let is_crashing = self.observed.all_pods().any(|(_, pod)| crashes(pod));
-        match is_crashing && own_hold.is_none() && turns.check_last().is_ok() {
-            true => begun(Skipped, obstacle),
-            false => decision(
-                self.kept_image(),
-                with(Skipped, obstacle),
-                own_hold.or(turn),
-            ),
-        }
+        // The image may repair a crashing voter, as in a rollback. A further crash would prove nothing, and so could not
+        // stop the others. So without a turn, healthy servers get the image only once a voter has served with it.
+        let is_repair = self.observed.voters.values().any(crashes)
+            && own_hold.is_none()
+            && turns.check_last().is_ok();
+        let is_untried = self.images.running.as_deref() != Some(self.image);
+        let untried = is_untried.then(|| Finding::new(Reason::WaitingForTurn, &obstacle));
+        let image = if is_repair {
+            self.image.to_owned()
+        } else {
+            self.kept_image()
+        };
+        decision(
+            image,
+            with(Skipped, obstacle),
+            own_hold.or(turn).or(untried),
+        )
     }
 
     fn state(&self) -> Option<UpgradeState> {
@@ -170,8 +179,12 @@ impl Progress<'_> {
 
     /// Describes a failure on the default image during a turn. A pod that is merely unready may be on a lost node, so it
     /// counts only while no other pod is stable on the image. A failure lasts until all pods with the image are stable.
+    /// One after a later change of the spec is that change's.
     fn failure(&self) -> Option<String> {
         let recorded = recorded(self.object, self.image).filter(|_| self.has_turn())?;
+        if recorded.state == Rolling && self.images.has_untried_spec(self.image) {
+            return None;
+        }
         let is_untried = !self.updated().any(|pod| self.is_stable(pod));
         let is_late = |pod: &ServerPod| is_untried && pod.fault.is_none() && !self.is_starting(pod);
         if let Some(pod) = self.updated().find(|pod| crashes(pod) || is_late(pod)) {

@@ -13,7 +13,7 @@ pub struct UpgradeRules {
     pub first: Vec<EnsembleSelector>,
     /// The number of ensembles that roll out the image at once.
     pub concurrency: NonZeroUsize,
-    /// Whether no healthy server is restarted for the image.
+    /// Whether no further ensemble begins.
     pub paused: bool,
 }
 

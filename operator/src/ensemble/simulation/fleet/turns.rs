@@ -9,6 +9,7 @@ use crate::ensemble::lag_poll::next_turn;
 use crate::ensemble::model::admission::refusal;
 use crate::ensemble::simulation::seeds::check_walks;
 use crate::ensemble::validate::upgrade_rules::UpgradeRules;
+use crate::fixtures::backup;
 use crate::seeded_rng::SeededRng;
 
 fn rules(first: &[usize], concurrency: usize) -> UpgradeRules {
@@ -142,10 +143,10 @@ fn change_while_waiting(mirrored: Option<&'static str>) {
 }
 
 #[test]
-fn pause_stops_an_ensemble_in_the_middle_of_its_turn() {
-    let mut fleet = Fleet::new(&[3]);
+fn pause_lets_an_ensemble_finish_and_no_other_begin() {
+    let mut fleet = Fleet::new(&[1, 3]);
     fleet.install(NEW, &rules(&[], 1));
-    fleet.until(|fleet| fleet.count(0, NEW) == 1);
+    fleet.until(|fleet| fleet.count(1, NEW) == 1);
     fleet.install(
         NEW,
         &UpgradeRules {
@@ -153,13 +154,71 @@ fn pause_stops_an_ensemble_in_the_middle_of_its_turn() {
             ..rules(&[], 1)
         },
     );
-    fleet.wait(30);
-    assert_eq!(
-        (fleet.count(0, NEW), fleet.state(0).as_str()),
-        (1, "Waiting")
-    );
+    fleet.until(|fleet| fleet.is_done(1, NEW));
+    fleet.wait(10);
+    assert!(fleet.runs(0, OLD) && fleet.worlds[0].cluster().is_ready());
     fleet.install(NEW, &rules(&[], 1));
     fleet.until(|fleet| fleet.is_done(0, NEW));
+}
+
+#[test]
+fn crashing_pod_gives_no_healthy_server_an_image_outside_of_a_turn() {
+    let observers = json!({"replicas": 1, "zones": [{"name": "a"}]});
+    for crashing in ["demo-backup-0", "demo-voter-0"] {
+        let mut fleet = Fleet::new(&[3]);
+        fleet.edit(
+            0,
+            &json!({"spec": {"backup": backup(), "observers": observers}}),
+        );
+        fleet.wait(10);
+        fleet.worlds[0].with(|cluster, zab| {
+            let id = cluster.pods[crashing].server_id;
+            zab.server(id).disk.ensemble_id = Some("another".to_owned());
+            cluster.crash(zab, id);
+        });
+        fleet.wait(3);
+        let mut healthy = fleet.worlds[0].cluster().pod_uids();
+        healthy.remove(&fleet.worlds[0].cluster().pods[crashing].uid);
+        fleet.install(BROKEN, &rules(&[], 1));
+        fleet.wait(40);
+        assert!(
+            healthy.is_subset(&fleet.worlds[0].cluster().pod_uids()),
+            "{}",
+            fleet.describe()
+        );
+    }
+}
+
+#[test]
+fn corrected_image_goes_ahead_although_the_ensemble_that_failed_is_stopped() {
+    let mut fleet = Fleet::new(&[1, 3]);
+    fleet.install(BROKEN, &rules(&[], 1));
+    fleet.until(|fleet| fleet.state(1) == "Failed");
+    fleet.edit(1, &json!({"spec": {"stopped": true}}));
+    fleet.wait(10);
+    assert!(fleet.runs(0, OLD));
+    fleet.install(NEW, &rules(&[], 1));
+    fleet.until(|fleet| fleet.is_done(0, NEW));
+}
+
+#[test]
+fn bad_edit_after_a_voter_has_served_with_the_image_does_not_stop_the_fleet() {
+    let mut fleet = Fleet::new(&[1, 3]);
+    fleet.install(NEW, &rules(&[], 1));
+    fleet.until(|fleet| fleet.count(1, NEW) == 2);
+    fleet.worlds[1]
+        .cluster()
+        .broken_images
+        .insert(NEW.to_owned());
+    fleet.edit(
+        1,
+        &json!({"spec": {"voters": {"template": {"labels": {"edit": "bad"}}}}}),
+    );
+    fleet.until(|fleet| fleet.is_done(0, NEW));
+    assert_eq!(
+        fleet.worlds[1].cluster().condition("Degraded")["reason"],
+        "VoterCrashing"
+    );
 }
 
 #[test]
