@@ -5,6 +5,7 @@ mod book;
 mod commands;
 mod differences;
 mod full_tier;
+#[cfg(test)]
 mod remedies;
 mod terms;
 
