@@ -45,8 +45,6 @@ pub struct ReconcileCache {
 pub(in crate::ensemble) struct VerifiedTenant {
     pub(in crate::ensemble) at: Timestamp,
     pub(in crate::ensemble) request: TenantRequest,
-    /// The Secret that the application reads.
-    pub(in crate::ensemble) published: Option<Secret>,
     /// The Secret with the valid passwords.
     pub(in crate::ensemble) passwords: Option<Secret>,
 }

@@ -168,31 +168,18 @@ async fn tenant_reports_its_usage_and_restarts_no_server() {
 }
 
 #[tokio::test]
-async fn tenant_at_rest_is_measured_without_reading_its_secrets_which_are_repaired_later() {
-    let failpoints = Failpoints::default();
-    let solr = Solr::start(&failpoints).await;
-    let reads = || {
-        failpoints
-            .reached()
-            .into_iter()
-            .filter(|(site, _)| site.to_string().contains("get-secrets"))
-    };
-    let before = Vec::from_iter(reads());
-    assert_eq!(solr.edit(json!({})).await["usage"]["nodes"], 2);
-    assert_eq!(Vec::from_iter(reads()), before);
-    solr.world
-        .cluster()
-        .store
-        .remove("secrets", "solr-zookeeper");
-    solr.world.wait(600);
-    solr.edit(json!({})).await;
-    assert!(
-        solr.world
-            .cluster()
-            .store
-            .get("secrets", "solr-zookeeper")
-            .is_some()
-    );
+async fn secrets_of_a_tenant_at_rest_are_repaired_and_only_the_passwords_may_wait() {
+    for (name, delay_s) in [("solr-zookeeper", 0), ("solr-zookeeper-passwords", 600)] {
+        let solr = Solr::start(&Failpoints::default()).await;
+        let exists = || solr.world.cluster().store.get("secrets", name).is_some();
+        assert_eq!(solr.edit(json!({})).await["usage"]["nodes"], 2);
+        solr.world.cluster().store.remove("secrets", name);
+        solr.edit(json!({})).await;
+        assert_eq!(exists(), delay_s == 0, "{name}");
+        solr.world.wait(delay_s);
+        solr.edit(json!({})).await;
+        assert!(exists(), "{name}");
+    }
 }
 
 #[tokio::test]

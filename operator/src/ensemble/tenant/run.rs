@@ -7,8 +7,9 @@
 //! 2. The finalizer exists before the tree changes, so no deletion of the `ZkTenant` goes unnoticed.
 //! 3. The servers accept a password before the application's Secret has it, and a revocation is stored before they apply it.
 //!
-//! A tenant at rest is measured by repeating its last request, which is as safe as a delay of that request. Its own
-//! Secrets, which the operator may not watch, are then read only now and then.
+//! A tenant at rest is measured by repeating its last request, which is as safe as a delay of that request. `Ready` vouches
+//! for the application's Secret, which the operator may not watch, so every reconcile reads it. The Secret with the valid
+//! passwords is read only now and then.
 
 use std::time::Duration;
 
@@ -42,8 +43,8 @@ const NODES_PER_INTERVAL: u64 = 300_000;
 /// The most intervals between two measurements.
 const INTERVALS_MAX: u32 = 10;
 
-/// Seconds after which the operator reads the Secrets of a tenant at rest again, and repairs them.
-const SECRETS_MAX_AGE_S: i64 = 600;
+/// Seconds after which the operator reads the valid passwords of a tenant at rest again, and repairs their Secret.
+const PASSWORDS_MAX_AGE_S: i64 = 600;
 
 /// Moves one tenant to its spec and updates its status. `tenant` may be outdated. Returns the interval until the next
 /// reconcile, or `None` if the tenant is gone.
@@ -182,19 +183,17 @@ impl<M: Members> Run<'_, M> {
         let login = password_login(&self.tenant);
         let provided = login.and_then(|login| login.password_secret_name.clone());
         let stored = login.map(|_| passwords::secret_name(&self.tenant));
+        let published = Some(binding::secret_name(&self.tenant));
         let mut found = Secrets {
             provided: self.read_secret(provided).await?,
             certificates: target.certificates(context, admitted.ensemble).await?,
-            published: None,
+            published: self.read_secret(published).await?,
             passwords: None,
         };
         if let Some(plan) = self.plan_at_rest(&admitted, &registry, &mut found) {
             self.highest_generation = plan.highest_generation;
             return Ok(self.send(&server, &plan.request).await);
         }
-        found.published = self
-            .read_secret(Some(binding::secret_name(&self.tenant)))
-            .await?;
         found.passwords = self.read_secret(stored).await?;
         if !self.confirm_with_finalizer().await? {
             return Ok(Outcome::Repeat);
@@ -202,8 +201,8 @@ impl<M: Members> Run<'_, M> {
         self.provision(&admitted, &server, &registry, found).await
     }
 
-    /// Returns the plan if it follows from recently read Secrets of the tenant, changes none of them, and repeats the
-    /// request that was sent then.
+    /// Returns the plan if it follows from the recently read passwords, changes no Secret, and repeats the request that was
+    /// sent then.
     fn plan_at_rest(
         &self,
         admitted: &Admitted<'_>,
@@ -213,9 +212,9 @@ impl<M: Members> Run<'_, M> {
         let (cache, key) = (&self.context.cache, key_of(&self.tenant));
         let known = cache.take_tenant(&key)?;
         let age_s = (self.context.clock)().duration_since(known.at).as_secs();
-        (found.published, found.passwords) = (known.published.clone(), known.passwords.clone());
+        found.passwords.clone_from(&known.passwords);
         let plan = self.plan(admitted, registry, found).ok()?;
-        let is_at_rest = (0..SECRETS_MAX_AGE_S).contains(&age_s)
+        let is_at_rest = (0..PASSWORDS_MAX_AGE_S).contains(&age_s)
             && has_finalizer(&self.tenant)
             && plan.request == known.request
             && plan.is_stored(found);
@@ -285,7 +284,6 @@ impl<M: Members> Run<'_, M> {
             let verified = VerifiedTenant {
                 at: (self.context.clock)(),
                 request: plan.request,
-                published: found.published,
                 passwords: found.passwords,
             };
             (self.context.cache).record_tenant(key_of(&self.tenant), verified);
