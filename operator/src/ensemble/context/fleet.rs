@@ -1,7 +1,8 @@
 //! The upgrade states of all ensembles, from which each one decides whether it is its turn.
 //!
-//! The statuses are the record, so an operator that starts continues where the last one stopped. This process's own
-//! decisions override them, because concurrent reconciles must not take the same turn before either has written it.
+//! The states are stored in each ensemble's `status.upgrade`, so a restarted operator continues the rollout. This process's
+//! decisions take precedence over the listed statuses, or two concurrent reconciles could both begin before either has
+//! written its status.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,7 @@ use kube::api::ListParams;
 use kube::{Client, ResourceExt};
 use quorate_crd::{Upgrade, UpgradeState, ZkEnsemble};
 
-use super::turns::{Standing, Standings, Turns};
+use super::turns::{Standing, Standings, Turns, is_pinned};
 use crate::ensemble::validate::upgrade_rules::UpgradeRules;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::scope::{Scope, api};
@@ -43,13 +44,13 @@ impl Standing {
         upgrade: Option<&Upgrade>,
         image: &str,
     ) -> Self {
-        let is_pinned = (object.spec.image.as_ref()).is_some_and(|own| own != image);
+        let is_pinned = is_pinned(object, image);
         let formation = object.status.as_ref().and_then(|s| s.formation.as_ref());
         let is_formed = formation.is_some_and(|formation| formation.complete);
         let state = match upgrade {
             Some(upgrade) if upgrade.image == image => Some(upgrade.state),
             _ if is_pinned => None,
-            // The status is from before the default image changed.
+            // The status describes an earlier default image. A running or failed rollout keeps its turn for the new one.
             Some(Upgrade {
                 state: state @ (UpgradeState::Rolling | UpgradeState::Failed),
                 ..

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_crd::UpgradeState::{self, Done, Failed, Rolling, Skipped, Waiting};
+use quorate_crd::ZkEnsemble;
 
 use crate::ensemble::validate::upgrade_rules::UpgradeRules;
 
@@ -15,7 +16,12 @@ pub(in crate::ensemble) struct Standing {
     pub(in crate::ensemble) is_pinned: bool,
 }
 
-/// The standings of all ensembles, by `NAMESPACE/NAME`.
+/// Whether `spec.image` of `object` names another image than the default `image`.
+pub(in crate::ensemble) fn is_pinned(object: &ZkEnsemble, image: &str) -> bool {
+    (object.spec.image.as_ref()).is_some_and(|own| own != image)
+}
+
+/// The upgrade state of each ensemble, by `NAMESPACE/NAME`.
 pub(in crate::ensemble) type Standings = BTreeMap<String, Standing>;
 
 /// The view of one ensemble on the upgrade of all. Each error says why that ensemble must wait.

@@ -7,7 +7,7 @@ use quorate_crd::{Reason, Upgrade, ZkEnsemble, condition_type};
 use super::Decision;
 use super::images::Images;
 use crate::ensemble::condition::Finding;
-use crate::ensemble::context::turns::Turns;
+use crate::ensemble::context::turns::{Turns, is_pinned};
 use crate::ensemble::observe::{Fault, Observed, ServerPod};
 use crate::ensemble::plan::{STABILIZATION_S, START_GRACE_S, seconds_since, serves};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -26,10 +26,6 @@ pub(super) struct Progress<'a> {
 /// Whether a container of the pod does not run, for a reason that an image can cause.
 fn crashes(pod: &ServerPod) -> bool {
     (pod.fault).is_some_and(|fault| !matches!(fault, Fault::Unschedulable | Fault::DiskFull))
-}
-
-fn is_pinned(object: &ZkEnsemble, image: &str) -> bool {
-    (object.spec.image.as_ref()).is_some_and(|own| own != image)
 }
 
 /// Returns the recorded upgrade if it is about `image`. An ensemble with an image of its own keeps only a failure.
@@ -171,15 +167,17 @@ impl Progress<'_> {
         (pod.ready_since).is_some_and(|since| seconds_since(since, self.now) >= STABILIZATION_S)
     }
 
-    /// Whether a pod has neither become stable nor used up the time for its start.
+    /// Whether a pod without a fault has been ready for less than `STABILIZATION_S`, or unready for at most `START_GRACE_S`.
     fn is_starting(&self, pod: &ServerPod) -> bool {
         let is_recent = |since| seconds_since(since, self.now) <= START_GRACE_S;
         !self.is_stable(pod) && pod.fault.is_none() && pod.unready_since.is_none_or(is_recent)
     }
 
-    /// Describes a failure on the default image during a turn. A pod that is merely unready may be on a lost node, so it
-    /// counts only while no other pod is stable on the image. A failure lasts until all pods with the image are stable.
-    /// One after a later change of the spec is that change's.
+    /// Returns the status message if a pod fails on the default image during the ensemble's turn.
+    ///
+    /// A pod that is merely unready may be on a lost node, so it counts only while no other pod is stable on the image. A
+    /// failure lasts until all pods with the image are stable. If the spec was edited during the turn, and the pods have
+    /// not yet run with that edit, a crash is attributed to the edit and not to the image.
     fn failure(&self) -> Option<String> {
         let recorded = recorded(self.object, self.image).filter(|_| self.has_turn())?;
         if recorded.state == Rolling && self.images.has_untried_spec(self.image) {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use super::{LABEL_LEN_MAX, is_dns_label};
 
-/// The order, the pace and the brake of the rollout of a new default image.
+/// The chart's `upgrade` values: which ensembles get a new default image first, how many at once, and whether to pause.
 #[derive(Clone, Debug)]
 pub struct UpgradeRules {
     /// The ensembles that go before all others. Each entry is done before the next one begins.
